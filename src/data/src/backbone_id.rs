@@ -35,7 +35,7 @@ pub struct BackboneId {
 impl BackboneId {
     /// The largest file of a network that has a name, in bytes.
     pub const MAX_BYTES: u64 = 256 << 20;
-    /// The same for the quantized file of any other.
+    /// The largest quantized file of any other network, in bytes.
     pub const MAX_ENCODER_BYTES: u64 = 1 << 30;
     /// The smallest side, which the last stage sees as one position.
     pub const MIN_SIDE: usize = 32;
@@ -119,7 +119,7 @@ impl BackboneId {
         self.side.is_none() && self.architecture.is_none()
     }
 
-    /// The same file, with the means of all four stages as features, for photos of `side` x `side` pixels. The side
+    /// This network with the means of all four stages as features, for photos of `side` x `side` pixels. The side
     /// is limited to 32 to 224.
     #[must_use]
     pub fn with_stages(self, side: usize) -> Self {
@@ -132,7 +132,7 @@ impl BackboneId {
         Self { side: Some(side.clamp(Self::MIN_SIDE, MAX_PHOTO_SIDE)), ..self }
     }
 
-    /// The same features of all stages, for photos that are squeezed into their square rather than cropped.
+    /// Sets whether photos are squeezed into their square rather than cropped. This needs a side.
     #[must_use]
     pub fn squeezed(self, squeezed: bool) -> Self {
         Self { squeezed: squeezed && self.side.is_some(), ..self }

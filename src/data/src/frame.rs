@@ -35,13 +35,13 @@ impl Frame {
         Self { side, resized: side, turn: Turn::First, is_squeezed: false }
     }
 
-    /// The same with another [`Turn`].
+    /// This frame with another [`Turn`].
     #[must_use]
     pub fn turned(self, turn: Turn) -> Self {
         Self { turn, ..self }
     }
 
-    /// The same square, which holds all of a photo if `is_squeezed`.
+    /// Sets whether the square holds all of a photo.
     #[must_use]
     pub fn squeezed(self, is_squeezed: bool) -> Self {
         Self { is_squeezed, ..self }

@@ -41,7 +41,7 @@ pub fn rounded(number: f64) -> String {
     }
 }
 
-/// The same for any set. `learnt` names its classes, its labels or its number.
+/// The `found` line of any set. `learnt` names its classes, its labels or its number.
 pub(crate) fn found_line(
     shape: &Shape,
     table: &[Column],

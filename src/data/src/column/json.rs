@@ -26,7 +26,7 @@ pub(crate) fn max_len(inputs: &[Column]) -> usize {
     serde_json::to_vec(inputs).map_or(0, |json| json.len()) + of_texts
 }
 
-/// Writes them.
+/// Writes a table's inputs.
 pub fn serialize<S: Serializer>(inputs: &[Column], to: S) -> Result<S::Ok, S::Error> {
     let of_text = |column: &[Column]| {
         let means = column.iter().flat_map(|input| (input.mean as i16).to_le_bytes());
@@ -40,7 +40,7 @@ pub fn serialize<S: Serializer>(inputs: &[Column], to: S) -> Result<S::Ok, S::Er
     Vec::from_iter(others.chain(Column::texts(inputs).map(of_text))).serialize(to)
 }
 
-/// Reads untrusted ones.
+/// Reads untrusted inputs.
 pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Column>, D::Error> {
     let malformed = || D::Error::custom("the inputs of a text column are malformed");
     let mut inputs = Vec::new();

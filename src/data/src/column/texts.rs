@@ -5,16 +5,16 @@
 
 use super::{Column, short};
 
-/// Their [`Column::text`]. No category begins with a space.
+/// The [`Column::text`] of a text's inputs. No category begins with a space.
 const MARK: &str = " free text";
 
-/// Each takes a pass through the encoder, and room in the spec.
+/// Each column of text takes a pass through the encoder, and room in the spec.
 pub(crate) const MAX_TEXT_COLUMNS: usize = 4;
 
 /// Every input has a copy of the name.
 pub(crate) const MAX_NAME_BYTES: usize = 1000;
 
-/// Those of the widest encoder.
+/// The features of the widest encoder.
 pub(super) const MAX_FEATURES: usize = 3072;
 
 /// The numbers in an encoder's output, which has two bytes for each.

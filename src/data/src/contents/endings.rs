@@ -22,7 +22,7 @@ const TEXTS: [&str; 10] =
 /// What follows the last dot of a name is no ending if it is longer.
 const MAX_ENDING: usize = 8;
 
-/// Also in formats that are not read, so that a folder of them gets the advice for photos.
+/// Whether it is an image in any format. Unread formats count, so that a folder of them gets the advice for photos.
 pub(crate) fn is_photo(name: &[u8]) -> bool {
     is_image(name) || unsupported_image(name).is_some()
 }

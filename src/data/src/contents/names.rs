@@ -32,7 +32,7 @@ pub(crate) enum Confidence {
     Plain,
     /// Another format that is read.
     Other,
-    /// It comes after those, as it did before it was read.
+    /// Parquet, which gives way to the other formats.
     Parquet,
     /// A format that has to be converted.
     Refused,

@@ -98,7 +98,7 @@ pub(crate) struct Collector {
     numbers: Vec<f64>,
     /// The labels, numbered as they first came.
     names: BTreeMap<String, u16>,
-    /// Those of all samples, and where each sample's end.
+    /// The labels of all samples, and where each sample's end.
     labels: Vec<u16>,
     ends: Vec<usize>,
 }

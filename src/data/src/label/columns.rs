@@ -82,7 +82,7 @@ impl<'a> Cells<'a> {
             && self.column(column).any(|cell| flag(cell).is_some())
     }
 
-    /// The same for the only label column. A model may instead have labels that are called 0 and 1.
+    /// Whether the only label column is the flag of a single label. A model may instead have labels that are called 0 and 1.
     pub(crate) fn is_single_label(&self, column: usize, hints: &Hints) -> bool {
         self.is_label_flag(column)
             && (hints.classes.is_empty()

@@ -13,7 +13,7 @@ const LABELS: [&str; 4] = [
     "y",
 ];
 
-/// The same in a list of files, which has no inputs that may be called so. Words such as `id` and `name` may follow.
+/// Names of label columns in a list of files, which has no inputs that may be called so. Words such as `id` and `name` may follow.
 const LIST_LABELS: [&str; 3] = [
     "label",
     "label labels class classes classname target",

@@ -23,7 +23,7 @@ pub(crate) const MAX_SAMPLES: usize = 1_000_000;
 /// Values of a sample, over all channels: the widest input of a network.
 pub(crate) const MAX_PIXELS: usize = 1 << 16;
 
-/// Bytes of such a split. Two fit a machine with 16 GB.
+/// Bytes of a split of arrays. Two fit a machine with 16 GB.
 pub(crate) const MAX_BYTES: usize = 6 << 30;
 
 /// Pixels of an image before resizing: enough for 64 megapixels.

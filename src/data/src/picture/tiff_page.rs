@@ -94,7 +94,7 @@ fn page(bytes: &[u8], target: Target, converter: &mut Converter) -> Result<Raste
     Ok(Raster { dims, scale: 1, pixels })
 }
 
-/// The same file, declared grey: the decoder refuses palettes, but then gives the indices.
+/// A copy of the file that is declared grey: the decoder refuses palettes, but then gives the indices.
 fn without_palette(bytes: &[u8]) -> Option<Vec<u8>> {
     let (entry, value) = match bytes.first()? {
         b'I' => ([6, 1, 3, 0, 1, 0, 0, 0, 3, 0], 8),

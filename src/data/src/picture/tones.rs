@@ -51,7 +51,7 @@ pub struct Tones {
 }
 
 impl Tones {
-    /// Those of 16-bit images that use so many bits.
+    /// The tones of 16-bit images that use so many bits.
     pub fn of_bits(bits: u8) -> Self {
         Self { bits: Some(bits), ..Self::default() }
     }

@@ -13,7 +13,7 @@ impl Data {
         (!self.is_drawn()).then(|| self.describe(Some(self.sample_kind())))
     }
 
-    /// The same for photos whose size is still open.
+    /// The summary of photos whose size is still open.
     #[doc(hidden)]
     pub fn found_without_size(&self) -> String {
         self.describe(None)

@@ -35,7 +35,7 @@ impl Data {
         }
     }
 
-    /// Why such a cross-validation may score too high.
+    /// Why a cross-validation on [`Data::folds`] may score too high.
     #[doc(hidden)]
     pub fn fold_warning(&self) -> Option<&Remark> {
         self.remarks.iter().find(|remark| matches!(remark, Remark::OneSeries(_)))
@@ -48,7 +48,7 @@ impl Data {
         })
     }
 
-    /// Those of the training samples. Empty unless image files or a table were read here.
+    /// The fingerprints of the training samples. Empty unless image files or a table were read here.
     #[doc(hidden)]
     pub fn fingerprints(&self) -> Vec<Fingerprint> {
         let files =
@@ -60,7 +60,7 @@ impl Data {
         Self { column_roles: roles.into(), ..self }
     }
 
-    /// Those of all columns, if a table was read here.
+    /// The roles of all columns, if a table was read here.
     #[doc(hidden)]
     pub fn column_roles(&self) -> &[ColumnRole] {
         &self.column_roles
@@ -80,14 +80,14 @@ impl Data {
         Self { row_fingerprints: train.into(), ..self }
     }
 
-    /// The same set with its test samples among the training samples too, after them.
+    /// Appends the test samples to the training samples, and keeps the test split.
     #[doc(hidden)]
     pub fn with_all_for_training(&self) -> Self {
         let splits = [self.train_split().followed_by(self.test_split()), self.test_split().clone()];
         Self { content: self.with_splits("part", splits).content, ..self.clone() }
     }
 
-    /// The same set with its test samples moved to the end of the training samples.
+    /// Moves the test samples to the end of the training samples.
     pub(crate) fn without_test_split(mut self) -> io::Result<Self> {
         let count = self.sample_count();
         memory::require(self.loaded_bytes())?;

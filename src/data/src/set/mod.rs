@@ -53,7 +53,7 @@ pub struct Data {
     files: Arc<[FileHash]>,
     originals: Option<Arc<dyn Originals>>,
     groups: Arc<[u32]>,
-    /// Those of the training rows of a table that was read here.
+    /// The fingerprints of the training rows of a table that was read here.
     row_fingerprints: Arc<[Fingerprint]>,
     test_rows: Option<Arc<TestRows>>,
     texts: Option<Arc<Texts>>,
@@ -330,7 +330,7 @@ impl Data {
         format!("{PRIVATE}{channels}x{height}x{columns}:{classes}{names}{task}")
     }
 
-    /// The same set with these of its training samples only, in this order.
+    /// A set with only these training samples, in this order.
     ///
     /// # Panics
     /// If there is no such sample.
@@ -358,7 +358,7 @@ impl Data {
         self.train_split().byte_labels(self.shape().classes)
     }
 
-    /// The same for [`Data::test_split`].
+    /// The labels of [`Data::test_split`] as bytes. It is empty with more than 256 classes.
     pub fn test_labels(&self) -> &[u8] {
         self.test_split().byte_labels(self.shape().classes)
     }
@@ -368,7 +368,7 @@ impl Data {
         self.train_split().images(threads)
     }
 
-    /// The same for the images to be scored on, with [`Data::test_labels`].
+    /// All images to be scored on, in memory, with [`Data::test_labels`].
     pub fn test(&self, threads: usize) -> (&Images, &[u8]) {
         (self.test_split().images(threads), self.test_labels())
     }
@@ -384,7 +384,7 @@ impl Data {
         self.train_split().batch(samples, threads, self.is_worth_caching(), old)
     }
 
-    /// The same for the test samples.
+    /// As [`crate::gather`] on the test samples, through the cache.
     #[doc(hidden)]
     pub fn test_batch(&self, samples: &[u32], threads: usize) -> Array2<f32> {
         self.test_split().batch(samples, threads, self.is_worth_caching(), Array2::default((0, 0)))

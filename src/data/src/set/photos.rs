@@ -40,13 +40,13 @@ impl Data {
         Self { originals: Some(Arc::new(originals)), ..self }
     }
 
-    /// The same set, whose photos are enlarged from its own pixels.
+    /// Forgets the image files, so that photos are enlarged from the set's own pixels.
     #[doc(hidden)]
     pub fn without_originals(self) -> Self {
         Self { originals: None, unresized: None, ..self }
     }
 
-    /// The same photos, with the images from which they were resized, for a network that reads another size.
+    /// Keeps the images from which the photos were resized, for a network that reads another size.
     #[doc(hidden)]
     pub fn with_unresized(self, images: Option<Self>) -> Self {
         Self { unresized: images.map(Arc::new), ..self }
@@ -109,13 +109,13 @@ impl Data {
         Ok(())
     }
 
-    /// The same labels and splits, with a photo for fine-tuning as each sample. Smaller ones are enlarged when they are read.
+    /// Replaces the samples by photos for fine-tuning. Smaller ones are enlarged when they are read.
     #[doc(hidden)]
     pub fn with_photos(&self, frame: Frame, photos: &StoredRows) -> Self {
         self.with_rows(self.photo_outline(frame), photos)
     }
 
-    /// The same with JPEG files, which are decoded when they are read.
+    /// Replaces the samples by JPEG files, which are decoded when they are read.
     #[doc(hidden)]
     pub fn with_jpeg_photos(&self, JpegWriter { files, frame }: &JpegWriter) -> Self {
         self.with_samples(self.photo_outline(*frame), files, |files, labels| {
@@ -175,7 +175,7 @@ impl Data {
         Self::of_manifest(kind, outline, splits).with_origin(self)
     }
 
-    /// The same set, with the cues of the images from which it was made.
+    /// Takes over the cues of the images from which this set was made.
     #[doc(hidden)]
     pub fn with_cues_of(self, images: &Self) -> Self {
         self.content.cues.get_or_init(|| images.cues());

@@ -69,7 +69,7 @@ fn take_part(range: &mut Range<u64>, len: u64) -> Option<Range<u64>> {
     Some(start..end.min(len)).filter(|part| !part.is_empty())
 }
 
-/// Appends that for a part with `count` items of `width` bytes.
+/// Appends what lies of `range` in a part with `count` items of `width` bytes.
 fn read_part(
     range: &mut Range<u64>,
     count: usize,

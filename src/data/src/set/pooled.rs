@@ -102,7 +102,7 @@ impl Data {
         Some(data.with_groups(groups).with_remarks(remarks).with_conventions(conventions))
     }
 
-    /// The same samples with their labels in the order of `names`, which may have further classes. `None` if one of
+    /// Renumbers the labels in the order of `names`, which may have further classes. `None` if one of
     /// the samples is in a class that `names` lacks, or the task is not classification.
     pub fn with_classes(&self, names: &[String]) -> Option<Self> {
         if !self.task().is_classification() {

@@ -68,7 +68,7 @@ impl Split {
         Self { labels, byte_labels: OnceLock::new(), targets: None, rows: rows.into() }
     }
 
-    /// The same samples with numbers or sets of labels, if there are any.
+    /// Gives the samples numbers or sets of labels, if there are any.
     pub(crate) fn with_targets(self, targets: Option<Targets>) -> Self {
         Self { targets: targets.map(Arc::new), ..self }
     }
@@ -113,7 +113,7 @@ impl Split {
         if let Rows::Jpeg { rows, .. } = &*self.rows { Some(rows) } else { None }
     }
 
-    /// The same photos at this side.
+    /// Makes the photos have this side when they are read.
     pub(super) fn enlarged(self, side: usize) -> Self {
         let from = Frame::whole((self.width() / 3).isqrt());
         let labels = self.labels.clone();
@@ -230,7 +230,7 @@ impl Split {
         if let Rows::Stored(rows) = &*self.rows { Some(rows) } else { None }
     }
 
-    /// The same samples, ready for one pass in their order.
+    /// A copy that is ready for one pass in their order.
     pub(super) fn for_pass(&self) -> Self {
         // For shorter samples, a read of their own costs more than their bytes.
         const SHORT: usize = 512;

@@ -66,11 +66,11 @@ pub enum TextColumns {
     /// None: they are categories, or are left out.
     #[default]
     None,
-    /// Those that look like it.
+    /// The columns that look like text.
     Detected,
-    /// The same for a user who has asked for text, so also sentences that recur.
+    /// The user has asked for text, so columns of recurring sentences count too.
     Required,
-    /// Exactly these.
+    /// The columns with these names.
     Named(Vec<String>),
 }
 
@@ -103,7 +103,7 @@ impl Hints {
         }
     }
 
-    /// Their part of the key of a cached set of images. With the ranked rule, it is that of version 0.5.0.
+    /// The hints' part of the key of a cached set of images. With the ranked rule, it is that of version 0.5.0.
     /// The rest of the split is in the stamp, so that each continued run replaces the set of the one before.
     pub fn cache_key(&self) -> String {
         let Self {

@@ -111,7 +111,7 @@ impl Source {
         all
     };
 
-    /// The same source with an absolute path; `None` if it has no files.
+    /// This source with an absolute path; `None` if it has no files.
     #[doc(hidden)]
     pub fn anywhere(mut self) -> Option<Self> {
         let path = match &mut self {

@@ -20,15 +20,15 @@ pub enum Remark {
     Turned(usize),
     /// The central square of most files loses more than a quarter.
     Oblong,
-    /// It loses half.
+    /// The central square of most files loses half.
     Narrow,
     /// Most files are nearly square, but over a tenth lose half.
     SomeNarrow,
-    /// The set has no test split of its own.
+    /// A set of images has no test split of its own.
     HeldOutImages,
-    /// The same for a table.
+    /// A table has no test split of its own.
     HeldOutRows,
-    /// The same for a set without classes.
+    /// A set without classes has no test split of its own.
     HeldOutSamples,
     /// These classes are one series each, so even a cross-validation divides it. Empty for a set without classes.
     OneSeries(String),
@@ -36,7 +36,7 @@ pub enum Remark {
     FewSeries(String),
     /// The model was already trained on so many test samples.
     Seen(usize),
-    /// It may have been.
+    /// The model may have been trained on test samples.
     PossiblySeen,
     /// Only so many test samples remain without those that the initial model has seen.
     FewUnseen(usize),
@@ -51,7 +51,7 @@ pub enum Remark {
     Doubt(String),
     /// An earlier version made another set of such files.
     NewerLayout(String),
-    /// Nothing depends on it.
+    /// A finding on which nothing depends.
     Other(String),
     /// So many images are held out only together with others.
     Related(usize),

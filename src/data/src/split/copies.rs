@@ -8,11 +8,11 @@ use crate::text::{has_word, words};
 /// Near copies are this many times nearer to each other than the images of their class usually are.
 const NEARER: u64 = 10;
 
-/// The same factor for neighbours by name, and how far apart they may be.
+/// How many times nearer neighbours by name must be, and how far apart they may be.
 const NEARER_IN_SERIES: u64 = 3;
 const SERIES_REACH: usize = 4;
 
-/// The same factor for features, which keep a view's likeness when the camera moves.
+/// How many times nearer features must be. They keep a view's likeness when the camera moves.
 const NEARER_IN_FEATURES: u64 = 4;
 
 /// In a large class, chains of similar images may connect nearly all. Then only nearer ones are copies.
@@ -58,7 +58,7 @@ pub(super) struct Copies {
     pub(super) roots: Vec<usize>,
     /// Whether related images stay apart, because the class would keep too few groups.
     pub(super) is_incomplete: bool,
-    /// Whether those are frames of a series, as their names say.
+    /// Whether the images that stay apart are frames of a series, as their names say.
     pub(super) divides_series: bool,
 }
 

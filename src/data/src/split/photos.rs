@@ -43,7 +43,7 @@ pub(crate) struct Photos<'a> {
 /// A group id for each row.
 pub(crate) struct Groups {
     pub(crate) for_split: Vec<usize>,
-    /// The same or larger groups: a class needs fewer of them for this.
+    /// Groups at least as large as those for the split, because folds need fewer of them.
     pub(crate) for_folds: Vec<usize>,
     /// What a held-out test split keeps together, and what it cannot.
     pub(crate) remarks: Vec<Remark>,

@@ -56,7 +56,7 @@ fn parse(line: &[u8]) -> Option<(Key, &[u8])> {
 }
 
 impl Journal {
-    /// One that ends with this value.
+    /// A journal that leaves no files behind.
     pub fn temporary(folder: &Path) -> Self {
         Self {
             records: SampleStore::temporary(folder).into(),

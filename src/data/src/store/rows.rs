@@ -238,7 +238,7 @@ impl StoredRows {
         images
     }
 
-    /// The same if they fit. A part would gain little, because every epoch has another order.
+    /// All samples in memory, if they fit the cache. A part would gain little, because every epoch has another order.
     pub(crate) fn cached(&self) -> Option<&Images> {
         let fits = || {
             CACHED_BYTES.load(Ordering::Relaxed)

@@ -48,7 +48,7 @@ impl Texts {
         row * self.columns..(row + 1) * self.columns
     }
 
-    /// Those of all rows and columns.
+    /// The number of texts in all rows and columns.
     pub fn count(&self) -> usize {
         self.places.len()
     }

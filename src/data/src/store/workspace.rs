@@ -14,7 +14,7 @@ use crate::{frame::Frame, limits::threads::cores};
 pub struct Outlook {
     /// Photos in all.
     pub photos: u32,
-    /// Those that will be trained on.
+    /// Photos that will be trained on.
     pub training_photos: u32,
     /// As [`crate::Data::usual_side`].
     pub usual_side: usize,
@@ -52,7 +52,7 @@ impl Default for Workspace {
 }
 
 impl Workspace {
-    /// One that leaves nothing behind.
+    /// A workspace that leaves nothing behind.
     pub fn temporary(folder: &Path, threads: usize) -> Self {
         Self {
             folder: folder.to_owned(),
@@ -69,7 +69,7 @@ impl Workspace {
         Self { previews: previews.into(), photos: photos.into(), ..self }
     }
 
-    /// Also prepares each photo in these frames, while it is decoded.
+    /// Prepares each photo in these frames, while it is decoded.
     #[must_use]
     pub fn with_frames(self, frames: Option<Arc<FrameForecast>>) -> Self {
         Self { frames, ..self }

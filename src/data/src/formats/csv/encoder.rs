@@ -109,7 +109,7 @@ impl<'a> Encoder<'a> {
         Ok(Self { sheet, columns })
     }
 
-    /// The same for other rows of the file.
+    /// An encoder for other rows of the file.
     pub(super) fn for_block(&self, sheet: &'a Sheet) -> Self {
         Self { sheet, columns: self.columns.clone() }
     }

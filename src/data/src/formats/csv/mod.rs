@@ -137,7 +137,7 @@ struct Job<'a> {
     grouping: &'a Grouping,
     /// The names of the columns of free text.
     text_columns: &'a [String],
-    /// Those whose near copies stay on one side.
+    /// The columns of free text whose near copies stay on one side.
     compared_texts: &'a [String],
     reading: &'a Reading,
     hints: &'a Hints,
@@ -155,7 +155,7 @@ struct Encoded {
     learnt: Learnt,
     inputs: Inputs,
     splits: [Split; 2],
-    /// Both are of the training rows.
+    /// The groups and the fingerprints are those of the training rows.
     groups: Vec<u32>,
     fingerprints: Vec<Fingerprint>,
     test_lines: Vec<usize>,
@@ -313,7 +313,7 @@ impl Job<'_> {
         Ok(())
     }
 
-    /// Those of a model, or else new ones, and how the table spells them.
+    /// The inputs of a model, or else new ones, and how the table spells them.
     fn inputs(
         self,
         train: &[Sample<'_>],

@@ -80,7 +80,7 @@ impl<'a> PredictionInput<'a> {
         Self::open_all(&[file.to_owned()], None, inputs, hints)
     }
 
-    /// The same for one table or any number of text files. It never reads `out`, where the answers go.
+    /// Opens one table or any number of text files. It never reads `out`, where the answers go.
     ///
     /// # Errors
     /// As [`PredictionInput::open`].
@@ -94,7 +94,7 @@ impl<'a> PredictionInput<'a> {
         Self::new(sheet, findings, inputs, hints)
     }
 
-    /// The same for rows in memory, each of which gets an answer.
+    /// Takes rows in memory, each of which gets an answer.
     ///
     /// # Errors
     /// If a column is missing, or the rows hold too much text.

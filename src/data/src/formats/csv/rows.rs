@@ -49,7 +49,7 @@ pub(super) struct LabelledRows {
     pub(super) filter: RowFilter,
     /// The columns that only go with the label.
     pub(super) unused: Unused,
-    /// The same by their hashes. Splits are sorted by those, which is fast if they lie in that order.
+    /// The used rows, sorted by their hashes. Splits are sorted by those, which is fast if they lie in that order.
     hashes: Vec<(Hash, usize)>,
     pub(super) remarks: Vec<String>,
 }
@@ -205,7 +205,7 @@ impl LabelledRows {
     }
 }
 
-/// For each row of a sheet, that of its texts in these columns. There are none without columns.
+/// For each row of a sheet, the sketch of its texts in these columns. There are none without columns.
 pub(super) fn sketches(sheet: &Sheet, texts: &[String]) -> Vec<Option<Sketch>> {
     let columns = Vec::from_iter(texts.iter().filter_map(|name| sheet.find(name)));
     let rows = if texts.is_empty() { 0 } else { sheet.rows() };

@@ -122,7 +122,7 @@ impl Sheet {
         }
     }
 
-    /// The same table with one last column of labels in place of those for each class.
+    /// Replaces the columns of the classes by one last column of labels.
     pub(super) fn with_one_hot(self, one_hot: OneHot) -> Self {
         let sheet = Self::named(&self.file, self.parsed.with_one_hot(&one_hot));
         Self { sizes: self.sizes, long: self.long, one_hot: Some(one_hot), ..sheet }

@@ -52,7 +52,7 @@ impl TargetColumns {
         Self { form: TargetForm::Flags(names), columns }
     }
 
-    /// The same columns in a test table; `None` if it lacks one, or has no target in them.
+    /// Finds these columns in a test table; `None` if it lacks one, or has no target in them.
     pub(super) fn in_test(&self, own: &Sheet, test: &Sheet) -> Option<Self> {
         let columns = self.columns.iter().map(|column| test.find(&own.names()[*column]));
         let columns: Vec<usize> = columns.collect::<Option<_>>()?;
@@ -152,7 +152,7 @@ impl Learnt {
         if let Self::Classes(classes) = self { Some(classes) } else { None }
     }
 
-    /// Those of the classes, of the labels or of the number.
+    /// The names of the classes, of the labels or of the number.
     pub(super) fn names(&self) -> &[String] {
         match self {
             Self::Classes(classes) => &classes.names,

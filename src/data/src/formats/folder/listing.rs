@@ -11,7 +11,7 @@ use crate::{
 /// Gets the path and the bytes of an image.
 pub(super) type OnImage<'a> = dyn FnMut(PathBuf, Result<&[u8], ImageFlaw>) + 'a;
 
-/// The same, and returns whether to continue.
+/// Gets the path and the bytes of an image, and returns whether to continue.
 pub(super) type OnListed<'a> = dyn FnMut(PathBuf, Result<&[u8], ImageFlaw>) -> bool + 'a;
 
 /// A file; `name` is its path below the folder of its class.

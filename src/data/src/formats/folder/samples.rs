@@ -51,7 +51,7 @@ pub(super) struct Listed {
     set: Inventory,
     /// The training images, then the test images.
     images: Vec<ListedFile<()>>,
-    /// Those of the classes, of the labels or of the number.
+    /// The names of the classes, of the labels or of the number.
     names: Vec<String>,
     /// One for each image, unless they have classes.
     targets: Option<Targets>,

@@ -1,8 +1,12 @@
 //! The pages of a column chunk. The library trusts their sizes and counts, so they are checked here.
 
-use std::io;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::{
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+};
 
 use bytes::Bytes;
 use parquet::basic::{Encoding, Type};
@@ -10,11 +14,13 @@ use parquet::column::page::{Page, PageMetadata, PageReader};
 use parquet::data_type::ByteArray;
 use parquet::errors::ParquetError;
 
-use super::codec::Codec;
-use super::footer::Chunk;
-use super::schema::Leaf;
-use super::source::{Pass, at_most, damaged, ensure, invalid};
-use super::thrift::{Fields, signed, take, unsigned};
+use super::{
+    codec::Codec,
+    footer::Chunk,
+    schema::Leaf,
+    source::{Pass, at_most, damaged, ensure, invalid},
+    thrift::{Fields, signed, take, unsigned},
+};
 use crate::limits::memory;
 
 /// Bytes of a page. pyarrow may put a thousand photos into one.
@@ -95,7 +101,7 @@ impl Pages {
         Ok(Page::DictionaryPage { buf, num_values, encoding: Encoding::PLAIN, is_sorted: false })
     }
 
-    /// Such a page becomes one of version 2, which can tell the library how many values it holds.
+    /// Turns a page of version 1 into one of version 2, which can tell the library how many values it holds.
     fn version_1(&mut self, about: &Fields, bytes: Bytes, size: usize) -> io::Result<Page> {
         let bytes = self.chunk.codec.unpack(bytes, 0, size)?;
         let mut rest = &bytes[..];

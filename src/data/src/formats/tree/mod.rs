@@ -72,7 +72,7 @@ impl FileTree {
         Self { path: path.to_owned(), storage: Storage::Archive(archive).into(), medium }
     }
 
-    /// The same files, of which others are the samples.
+    /// This tree, with another kind of file as its samples.
     pub(crate) fn with_medium(&self, medium: Medium) -> Self {
         Self { path: self.path.clone(), storage: Rc::clone(&self.storage), medium }
     }

@@ -20,7 +20,7 @@ pub(crate) struct Patched<R> {
 #[derive(Debug)]
 struct SharedFile<R> {
     reader: BufReader<R>,
-    /// That of the reader, unless it is unknown.
+    /// The reader's position, unless it is unknown.
     position: Option<u64>,
 }
 

@@ -134,7 +134,7 @@ fn units<'a>(
     Some(units)
 }
 
-/// That the units are one picture, and that there are time and memory for it.
+/// Checks that the units are one picture, and that there are time and memory for it.
 fn check(units: &[NalUnit<'_>], allowance: &mut Allowance) -> Result<Sequence, ImageFlaw> {
     let mut sets = units.iter().filter(|unit| unit.nal_unit_type == NalUnitType::Sps);
     let first = sets.next().filter(|first| sets.all(|other| other.rbsp == first.rbsp));

@@ -69,7 +69,7 @@ impl Data {
             })
     }
 
-    /// The same labels and splits with the features of each training image, then of each test image.
+    /// Replaces the samples by features: those of each training image, then of each test image.
     #[doc(hidden)]
     pub fn with_features(self, backbone: BackboneId, features: &StoredRows) -> Self {
         let dims = Dims { height: 1, columns: features.width(), channels: 1 };
@@ -79,7 +79,7 @@ impl Data {
         Self { previews: Some(Arc::new(self.without_originals())), ..features }
     }
 
-    /// The same set, with what is known about the files of `images`, from which it was made.
+    /// Takes over what is known about the files of `images`, from which this set was made.
     #[doc(hidden)]
     pub fn with_origin(self, images: &Self) -> Self {
         let remarks = images.remarks.iter().filter(|remark| **remark != Remark::Resized);

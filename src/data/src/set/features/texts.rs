@@ -13,7 +13,7 @@ use crate::{
 };
 
 impl Data {
-    /// Those of the training rows, then of the test rows. `None` unless a table with free text was read here.
+    /// The texts of the training rows, then of the test rows. `None` unless a table with free text was read here.
     #[doc(hidden)]
     pub fn texts(&self) -> Option<&Texts> {
         self.texts.as_deref()
@@ -49,7 +49,7 @@ impl Data {
         inputs
     }
 
-    /// The same rows with features in place of their placeholders. Fails if the disk is full.
+    /// Replaces the placeholders in its rows by features. Fails if the disk is full.
     #[doc(hidden)]
     pub fn with_text_features(
         mut self,

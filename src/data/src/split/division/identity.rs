@@ -17,9 +17,9 @@ pub(crate) fn threshold(share: f64) -> Position {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Identity {
     pub(crate) fingerprint: Fingerprint,
-    /// That of its subject, or else of its content.
+    /// The position of its subject, or else of its content.
     pub(crate) position: Position,
-    /// The same, unless it is a near copy of another sample.
+    /// The position of its group: its own, unless it is a near copy of another sample.
     pub(crate) group: Position,
 }
 

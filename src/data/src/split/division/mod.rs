@@ -51,7 +51,7 @@ pub(crate) struct Division<'a> {
     pub(crate) is_too_small: bool,
     /// Still without the training samples.
     record: Option<SplitRecord>,
-    /// That of the hold-out; 0 if the set has a split of its own.
+    /// The share that is held out; 0 if the set has a split of its own.
     held_out_share: f64,
 }
 

@@ -34,7 +34,7 @@ const NOTABLE_PERCENT: usize = 10;
 pub(crate) struct Sketch([u8; HASHES]);
 
 impl Sketch {
-    /// That of a row's longest text; `None` if all are empty.
+    /// The sketch of a row's longest text; `None` if all are empty.
     pub(crate) fn from_row<'a>(texts: impl Iterator<Item = &'a str>) -> Option<Self> {
         let longest = texts.map(Texts::start_of).max_by_key(|text| (text.len(), *text))?;
         let letters = Some(essence(longest)).filter(|letters| !letters.is_empty())?;

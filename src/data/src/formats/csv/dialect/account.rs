@@ -78,7 +78,7 @@ impl Selection {
         all
     }
 
-    /// The same, with the empty records too.
+    /// Uses each record for which there is no `reason`, and also accounts for the empty ones.
     pub(crate) fn from_records(
         records: &Records,
         reason: impl Fn(usize) -> Option<Reason>,

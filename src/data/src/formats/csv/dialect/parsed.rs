@@ -36,7 +36,7 @@ pub(crate) const REPORTED_ROWS: usize = 1 << 14;
 pub(crate) struct Expected {
     /// Names of columns.
     pub(crate) names: Vec<String>,
-    /// Those among them that hold free text.
+    /// The names of the columns that hold free text.
     pub(crate) text_names: Vec<String>,
     /// Categories and classes.
     pub(crate) texts: Vec<String>,
@@ -126,7 +126,7 @@ impl Parsed {
         }
     }
 
-    /// The same table with a last column `label` in place of those for each class.
+    /// Replaces the columns of the classes by one last column `label`.
     pub(crate) fn with_one_hot(self, one_hot: &OneHot) -> Self {
         let kept =
             Vec::from_iter((0..self.header.len()).filter(|column| !one_hot.contains(*column)));

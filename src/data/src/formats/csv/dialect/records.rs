@@ -162,7 +162,7 @@ impl Records {
         self.end_row(line, first, length);
     }
 
-    /// The same for a changed row of other records. It stays a row even if it has become empty.
+    /// Appends a changed row of other records. It stays a row even if it has become empty.
     pub(crate) fn push_changed<'a>(&mut self, line: usize, cells: impl Iterator<Item = &'a str>) {
         let cells = self.push_cells(cells);
         self.rows.push(Row { line, cells });

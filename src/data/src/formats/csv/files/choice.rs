@@ -46,7 +46,7 @@ pub(crate) struct Choice {
     pub(crate) is_test: bool,
     /// The tables to test on, in order of preference.
     pub(crate) tests: Vec<Table>,
-    /// Whether those are of another format than the first, and so may be something else.
+    /// Whether the test tables are of another format than the first, and so may be something else.
     pub(crate) are_doubtful: bool,
     /// Names the first table, unless that is clear.
     pub(crate) remark: Option<String>,
@@ -54,9 +54,9 @@ pub(crate) struct Choice {
 
 struct Candidate {
     table: Table,
-    /// That of its first file, in the folder or the archive.
+    /// The path of its first file, in the folder or the archive.
     path: String,
-    /// Both are as if `train/0001.csv` were `train.csv`.
+    /// The folder and the name are as if `train/0001.csv` were `train.csv`.
     folder: String,
     name: TableName,
 }

@@ -20,7 +20,7 @@ const ANNOUNCED_WORDS: f64 = 1.5;
 const PHRASE_WORDS: f64 = 2.5;
 const SENTENCE_WORDS: f64 = 6.0;
 
-/// The same despite a header that announces something else. `email` may have the mail itself.
+/// Mean words of a cell that make it text despite a header that announces something else. `email` may have the mail itself.
 const PROSE_WORDS: f64 = 12.0;
 
 /// Fewer different sentences are the choices of a form.

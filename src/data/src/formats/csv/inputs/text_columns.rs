@@ -108,7 +108,7 @@ fn has_fixed_sentences(LabelledRows { sheet, .. }: &LabelledRows, column: usize)
     sheet.names().len() > 2 && !sheet.has_documents() && recurs(sheet.cells(column))
 }
 
-/// Those of the `texts` whose near copies stay on one side. Fixed sentences that were held out would never be learnt.
+/// The columns among `texts` whose near copies stay on one side. Fixed sentences that were held out would never be learnt.
 pub(in crate::formats::csv) fn compared(
     table: &LabelledRows,
     texts: &[String],

@@ -66,7 +66,7 @@ pub(super) struct LabelChoice {
 pub(super) struct Candidates<'a> {
     sheet: &'a Sheet,
     hints: &'a Hints,
-    /// Those that may be the label.
+    /// The columns that may be the label.
     free: Vec<usize>,
     /// The label, if the user, a model or the header settles it.
     settled: Option<Choice>,

@@ -163,7 +163,7 @@ impl<'a> Grid<'a> {
         self.rows.iter().zip(ends).map(|(row, end)| (row.line, row.first_cell..end))
     }
 
-    /// The same table with the value of each merge in all of its cells. A title that is alone in its row stays one cell.
+    /// Copies the value of each merge into all of its cells. A title that is alone in its row stays one cell.
     pub(super) fn unmerged(&self, mut merges: Vec<Merge>) -> Result<Self, DataError> {
         let size = Size { rows: 0, cells: self.rows.len() * self.columns.len(), text: 0 };
         check_size(self.file, self.length, size)?;

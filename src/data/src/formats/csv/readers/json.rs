@@ -108,7 +108,7 @@ struct Objects<'a> {
     nested: BTreeSet<usize>,
     /// The keys that have a list which stays a cell, as in `"labels": ["cat"]`.
     listed: BTreeSet<usize>,
-    /// Such a list is shorter than this.
+    /// A list that stays a cell is shorter than this.
     item_limit: usize,
 }
 

@@ -22,9 +22,9 @@ const CHECKED_BYTES: u64 = 8 << 20;
 
 /// Which rows get their cells.
 pub(super) enum Rows<'a> {
-    /// All. Those without any value are empty records, as in CSV.
+    /// All rows. Those without any value are empty records, as in CSV.
     Filled,
-    /// Those for which this is true in their turn. Every row stays one, so that their number is the same for any choice.
+    /// The rows for which this is true in their turn. Every row stays one, so that their number is the same for any choice.
     Chosen(&'a mut (dyn FnMut() -> bool + Send)),
 }
 

@@ -64,7 +64,7 @@ impl Findings {
             .collect()
     }
 
-    /// Those of the first image, in colour if any is.
+    /// The dimensions of the first image, in colour if any is.
     pub(super) fn dims(&self) -> Option<Dims> {
         let all = self.previews.iter().flatten().map(|preview| preview.dims);
         all.reduce(|first, other| Dims { channels: first.channels.max(other.channels), ..first })

@@ -111,7 +111,7 @@ fn needs_list(why: &str, hints: &Hints) -> String {
     )
 }
 
-/// Also counts the lists that are used, and tells of a `quantity` in one that has no classes.
+/// Lists a set for one task. It counts the lists that are used, and tells of a `quantity` in one that has no classes.
 fn labelled(
     tree: &FileTree,
     test_only: bool,
