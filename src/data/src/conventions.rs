@@ -199,7 +199,7 @@ impl From<Fields> for Conventions {
             Some(BackgroundField::Photos) => details.is_fine_tuning = true,
             None => {}
         }
-        let details = Some(details).filter(|details| *details != NO_DETAILS);
+        let details = (details != NO_DETAILS).then_some(details);
         Self { label, bits, background: details, nameless, backbone }
     }
 }
@@ -264,7 +264,7 @@ impl Conventions {
     pub fn record_samples(&mut self, kind: SampleKind, background: Option<Background>) {
         self.edit(|details| {
             details.is_fine_tuning = kind == SampleKind::Photos;
-            details.background = background.filter(|_| kind != SampleKind::Photos);
+            details.background = if details.is_fine_tuning { None } else { background };
         });
     }
 

@@ -21,20 +21,22 @@ pub(crate) fn start_of(text: &str) -> String {
 }
 
 fn unreadable_because(source: &std::io::Error) -> String {
-    match is_exceeded(source) {
-        true => source.to_string(),
-        false => format!("{source}; check that the file may be read"),
+    if is_exceeded(source) {
+        source.to_string()
+    } else {
+        format!("{source}; check that the file may be read")
     }
 }
 
 fn archive_refused_because(source: &std::io::Error) -> String {
-    match is_exceeded(source) {
-        true => source.to_string(),
-        false => format!(
+    if is_exceeded(source) {
+        source.to_string()
+    } else {
+        format!(
             "it is not an archive that can be read ({}); pack train/ and test/ again as a .tar or a \
              .tar.gz",
             start_of(&source.to_string())
-        ),
+        )
     }
 }
 
@@ -247,13 +249,12 @@ fn absent(path: &Path) -> String {
     if path.to_string_lossy().starts_with('~') {
         return "only ~ and ~/ stand for your own home folder; write the whole path".to_owned();
     }
-    let here = std::env::current_dir().ok().filter(|_| path.is_relative());
-    match here {
-        Some(here) => {
-            format!("write its path as seen from {}, or the whole one", shown_path(&here))
-        }
-        None => "write the path of what is there".to_owned(),
+    if path.is_relative()
+        && let Ok(here) = std::env::current_dir()
+    {
+        return format!("write its path as seen from {}, or the whole one", shown_path(&here));
     }
+    "write the path of what is there".to_owned()
 }
 
 pub(crate) fn unreadable(file: &Path) -> impl Fn(std::io::Error) -> DataError {

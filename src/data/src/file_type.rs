@@ -164,9 +164,12 @@ const SIGNATURES: [(&[u8], &str, &str); 20] = [
     (b"\x80\x05", "a Python pickle", ARRAYS),
 ];
 
+fn form(is: &'static str, way: &'static str) -> Option<Form> {
+    Some(Form { is, way })
+}
+
 /// The kind of a file with these first bytes, if it is known.
 pub(crate) fn of(start: &[u8]) -> Option<Form> {
-    let form = |is, way| Some(Form { is, way });
     if let Some(&(_, is, way)) = SIGNATURES.iter().find(|(magic, ..)| start.starts_with(magic)) {
         return form(is, way);
     }
@@ -195,7 +198,6 @@ pub(crate) fn is_heic(start: &[u8]) -> bool {
 }
 
 pub(crate) fn of_file(path: &Path) -> Form {
-    let other = |is| Form { is, way: ANY };
     if has_ending(path, &TABLES) && path.is_file() {
         return Form { is: TABLE, way: NAME_TABLE };
     }
@@ -203,19 +205,22 @@ pub(crate) fn of_file(path: &Path) -> Form {
         return XLSX;
     }
     if path.is_dir() {
-        return other("a folder");
+        return Form { is: "a folder", way: ANY };
     }
     // Reading a pipe or a device could block.
     if !path.is_file() {
-        return other("neither a file nor a folder");
+        return Form { is: "neither a file nor a folder", way: ANY };
     }
-    first_bytes(path).and_then(|start| of(&start)).unwrap_or(other(UNKNOWN))
+    first_bytes(path).and_then(|start| of(&start)).unwrap_or(Form { is: UNKNOWN, way: ANY })
 }
 
 /// `None` unless it is a regular file that can be read.
 pub(crate) fn first_bytes(path: &Path) -> Option<Vec<u8>> {
+    if !path.is_file() {
+        return None;
+    }
     let mut start = Vec::new();
-    File::open(path.is_file().then_some(path)?).ok()?.take(START).read_to_end(&mut start).ok()?;
+    File::open(path).ok()?.take(START).read_to_end(&mut start).ok()?;
     Some(start)
 }
 

@@ -94,9 +94,9 @@ impl Dims {
             for row in (0..self.channels)
                 .flat_map(|channel| down.clone().map(move |y| channel * self.height + y))
             {
-                sums.iter_mut()
-                    .zip(&pixels[row * self.columns..])
-                    .for_each(|(sum, pixel)| *sum += i32::from(*pixel));
+                for (sum, pixel) in sums.iter_mut().zip(&pixels[row * self.columns..]) {
+                    *sum += i32::from(*pixel);
+                }
             }
             let count = self.channels * down.len();
             cells.extend(

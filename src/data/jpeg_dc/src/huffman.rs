@@ -171,8 +171,10 @@ fn steps(codes: &Huffman, window: u64) -> Step {
     while u32::from(all.bits) < LOOKAHEAD && !all.is_end {
         let rest = window << all.bits;
         let word = codes.first(rest).map_or(LONGEST, |(_, length)| length);
-        let Some(next) = one(codes, rest).filter(|_| u32::from(all.bits) + word <= LOOKAHEAD)
-        else {
+        if u32::from(all.bits) + word > LOOKAHEAD {
+            break;
+        }
+        let Some(next) = one(codes, rest) else {
             break;
         };
         let coefficients = all.coefficients + next.coefficients;

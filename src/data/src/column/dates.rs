@@ -137,8 +137,9 @@ fn hour(digits: &str, rest: &str) -> Option<u32> {
 fn calendar_day(date: &str, is_day_first: bool) -> Option<(u32, u32, Option<u32>)> {
     let marks = ['-', '/', '.', ' ', ',', '年', '月', '日'];
     let mut words = date.split(marks).filter(|word| !word.is_empty());
-    let [first, second, third, rest] = std::array::from_fn(|_| words.next());
-    let (first, second) = first.zip(second).filter(|_| rest.is_none())?;
+    let [Some(first), Some(second), third, None] = std::array::from_fn(|_| words.next()) else {
+        return None;
+    };
     let is_year = |word: &str| word.len() == 4 && word.parse::<u32>().is_ok();
     let (year, month, day) = match third {
         _ if is_year(first) => (first, second, third),
@@ -158,16 +159,22 @@ fn calendar_day(date: &str, is_day_first: bool) -> Option<(u32, u32, Option<u32>
         .ok()
         .filter(|month| (1..=12).contains(month))
         .or_else(|| named_month(month))?;
-    let day = day.map(|day| day.parse().ok().filter(|day| (1..=31).contains(day)));
-    (day != Some(None)).then(|| (year, month, day.flatten()))
+    let day = match day {
+        Some(day) => Some(day.parse().ok().filter(|day| (1..=31).contains(day))?),
+        None => None,
+    };
+    Some((year, month, day))
 }
 
 /// An English name, or its first three letters or more.
 fn named_month(word: &str) -> Option<u32> {
-    let begins_with_word =
-        |name: &str| name.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word));
-    let is_name = word.len() >= 3 && word.starts_with(char::is_alphabetic);
-    is_name.then(|| MONTHS.split(' ').position(begins_with_word)).flatten().map(|at| at as u32 + 1)
+    if word.len() < 3 || !word.starts_with(char::is_alphabetic) {
+        return None;
+    }
+    let at = MONTHS.split(' ').position(|name| {
+        name.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word))
+    })?;
+    Some(at as u32 + 1)
 }
 
 /// Sakamoto's method.

@@ -28,16 +28,17 @@ pub(crate) fn max_len(inputs: &[Column]) -> usize {
 
 /// Writes a table's inputs.
 pub fn serialize<S: Serializer>(inputs: &[Column], to: S) -> Result<S::Ok, S::Error> {
-    let of_text = |column: &[Column]| {
+    let mut entries =
+        Vec::from_iter(Column::before_texts(inputs).iter().cloned().map(Entry::Input));
+    for column in Column::texts(inputs) {
         let means = column.iter().flat_map(|input| (input.mean as i16).to_le_bytes());
-        Entry::Text {
+        entries.push(Entry::Text {
             name: column[0].name.clone(),
             deviation: column[0].deviation,
             means: STANDARD.encode(Vec::from_iter(means)),
-        }
-    };
-    let others = Column::before_texts(inputs).iter().cloned().map(Entry::Input);
-    Vec::from_iter(others.chain(Column::texts(inputs).map(of_text))).serialize(to)
+        });
+    }
+    entries.serialize(to)
 }
 
 /// Reads untrusted inputs.

@@ -142,7 +142,7 @@ impl Column {
 
     /// The column and the part of a date that inputs of one name come from.
     pub(crate) fn date_part(column: &[Self]) -> Option<(&str, DatePart)> {
-        Self::are_ramps(column).then(|| DatePart::named(&column[0].name))?
+        if Self::are_ramps(column) { DatePart::named(&column[0].name) } else { None }
     }
 
     /// The name for the inputs of a column of numbers. One such as `Age (year)` gets a final space, which no header
@@ -202,9 +202,9 @@ fn mean_and_deviation(numbers: &[f64]) -> Option<(f64, f64)> {
         let reach = (CLIP * deviation).min(MAX_MAGNITUDE);
         let low = mean - reach;
         let high = mean + reach;
-        let clipped = || numbers.iter().map(|number| number.clamp(low, high));
-        mean = clipped().sum::<f64>() / count;
-        let squares = clipped().map(|number| (number - mean) * (number - mean));
+        let clipped = numbers.iter().map(|number| number.clamp(low, high));
+        mean = clipped.clone().sum::<f64>() / count;
+        let squares = clipped.map(|number| (number - mean) * (number - mean));
         deviation = (squares.sum::<f64>() / count).sqrt();
     }
     short(mean, deviation)
@@ -217,7 +217,8 @@ fn short(mean: f64, deviation: f64) -> Option<(f64, f64)> {
     let power = exponent.parse::<i32>().ok()? + 1 - DIGITS;
     let unit: f64 = format!("1e{power}").parse().ok()?;
     let short = |number: f64| format!("{}e{power}", (number / unit).round()).parse::<f64>().ok();
-    Some((short(mean)?, short(deviation)?)).filter(|(_, deviation)| *deviation > 0.0)
+    let (mean, deviation) = (short(mean)?, short(deviation)?);
+    (deviation > 0.0).then_some((mean, deviation))
 }
 
 #[cfg(test)]

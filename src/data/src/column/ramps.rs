@@ -43,12 +43,19 @@ impl Distribution {
         if let [low, high] = edges[..] {
             edges.insert(1, f64::midpoint(low, high));
         }
-        let ramp = |edges: &[f64]| {
-            let (mean, deviation) =
-                short(f64::midpoint(edges[0], edges[1]), (edges[1] - edges[0]) / (2.0 * CLIP))?;
-            Some(Column { name: name.to_owned(), mean, deviation, text: None })
-        };
-        edges.windows(2).filter_map(ramp).collect()
+        let mut ramps = Vec::new();
+        for edges in edges.windows(2) {
+            let middle = f64::midpoint(edges[0], edges[1]);
+            if let Some((mean, deviation)) = short(middle, (edges[1] - edges[0]) / (2.0 * CLIP)) {
+                ramps.push(Column { name: name.to_owned(), mean, deviation, text: None });
+            }
+        }
+        ramps
+    }
+
+    /// The count of all numbers, if each counts at most `limit` times.
+    fn total(&self, limit: usize) -> usize {
+        self.0.iter().map(|frequency| limit.min(frequency.count)).sum()
     }
 
     /// The least and the greatest number, and the quantiles between them.
@@ -58,10 +65,11 @@ impl Distribution {
             return counts.iter().map(|frequency| frequency.number).collect();
         }
         // A value that fills most rows would take all quantiles, so it counts as one part at most.
-        let total =
-            |limit: usize| counts.iter().map(|frequency| limit.min(frequency.count)).sum::<usize>();
-        let limit = (0..ROUNDS).fold(usize::MAX, |limit, _| total(limit).div_ceil(parts));
-        let total = total(limit);
+        let mut limit = usize::MAX;
+        for _ in 0..ROUNDS {
+            limit = self.total(limit).div_ceil(parts);
+        }
+        let total = self.total(limit);
         let last = counts[counts.len() - 1].number;
         let mut edges = vec![counts[0].number];
         let mut below = 0;
@@ -109,7 +117,7 @@ impl Column {
         let (low, high) = Self::training_range(column).into_inner();
         let margin = MARGIN * (high - low);
         let is_outside = number < low - margin || number > high + margin;
-        (is_outside && Self::are_ramps(column)).then(|| Self::range_in_words(column))?
+        if is_outside && Self::are_ramps(column) { Self::range_in_words(column) } else { None }
     }
 
     pub(crate) fn range_in_words(column: &[Self]) -> Option<String> {

@@ -42,11 +42,6 @@ impl Data {
         let mut hasher = blake3::Hasher::new();
         let splits =
             [(self.train_split(), self.train_labels()), (self.test_split(), self.test_labels())];
-        let add_pixels = |hasher: &mut blake3::Hasher, images: &Split| {
-            for first in (0..images.count()).step_by(BATCH) {
-                hasher.update(&images.read(first..images.count().min(first + BATCH)).pixels);
-            }
-        };
         if kind == "mnist" {
             // The four IDX files, with their headers.
             for (images, labels) in splits {
@@ -66,6 +61,12 @@ impl Data {
             }
         }
         format!("{kind}:{}", hasher.finalize().to_hex())
+    }
+}
+
+fn add_pixels(hasher: &mut blake3::Hasher, images: &Split) {
+    for first in (0..images.count()).step_by(BATCH) {
+        hasher.update(&images.read(first..images.count().min(first + BATCH)).pixels);
     }
 }
 

@@ -60,7 +60,10 @@ pub(crate) fn unsupported_image(name: &[u8]) -> Option<&'static str> {
 /// A name without the ending of a text or an image, whether that is read or not.
 pub(crate) fn without_ending(name: &str) -> &str {
     let has_ending = has_sample_ending(name.as_bytes()) || is_photo(name.as_bytes());
-    name.rsplit_once('.').filter(|_| has_ending).map_or(name, |(stem, _)| stem)
+    match name.rsplit_once('.') {
+        Some((stem, _)) if has_ending => stem,
+        _ => name,
+    }
 }
 
 pub(crate) fn ending(name: &[u8], endings: &[&'static str]) -> Option<&'static str> {

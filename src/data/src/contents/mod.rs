@@ -59,16 +59,23 @@ pub(crate) fn holds_arrays(path: &Path) -> bool {
     if file_type::of_file(path).is != ZIP {
         return false;
     }
-    let is_array = |file: &ListedFile| file.name.ends_with(b".npy") && !file.name.contains(&b'/');
-    has_ending(path, &[".npz"])
-        || matches!(&first_files(path)[..], files @ [_, ..] if files.iter().all(is_array))
+    if has_ending(path, &[".npz"]) {
+        return true;
+    }
+    let files = first_files(path);
+    !files.is_empty()
+        && files.iter().all(|file| file.name.ends_with(b".npy") && !file.name.contains(&b'/'))
 }
 
 /// None unless it is a folder or an archive that can be listed. Its reader then says why.
 fn first_files(path: &Path) -> Vec<ListedFile> {
-    let listed = file_type::has_files(path)
-        .then(|| all_files(&FileTree::preview(path)?, Behaviour::default()));
-    listed.and_then(Result::ok).map(|(files, _)| files).unwrap_or_default()
+    if file_type::has_files(path)
+        && let Ok(tree) = FileTree::preview(path)
+        && let Ok((files, _)) = all_files(&tree, Behaviour::default())
+    {
+        return files;
+    }
+    Vec::new()
 }
 
 fn start_of(path: &Path, file: &ListedFile, count: u64) -> Vec<u8> {
@@ -97,12 +104,15 @@ fn are_documents(path: &Path, files: &[ListedFile]) -> bool {
             .any(|file| file_type::is_plain_text(&start_of(path, file, START)))
 }
 
+fn confidence(file: &ListedFile) -> Option<Confidence> {
+    TableName::of(&file.path()).map(|name| name.confidence)
+}
+
 fn holds_only_tables(path: &Path) -> bool {
     let files = first_files(path);
     let photos = Vec::from_iter(
         files.iter().filter(|file| is_photo(&file.name)).map(|file| file.path().into_owned()),
     );
-    let confidence = |file: &ListedFile| TableName::of(&file.path()).map(|name| name.confidence);
     let mut tables = Vec::from_iter(files.iter().filter(|file| confidence(file).is_some()));
     tables.sort_by_cached_key(|file| confidence(file));
     tables.truncate(MAX_LISTS);

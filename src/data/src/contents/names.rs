@@ -83,19 +83,19 @@ impl<'a> Shard<'a> {
     pub(crate) fn from_stem(stem: &'a str) -> Option<Self> {
         const BREAKS: [char; 3] = ['-', '_', '.'];
         let parts = Vec::from_iter(stem.split(BREAKS));
-        let count = |at: usize| match parts[at + 1..] {
-            ["of", count, ..] => count.parse().ok(),
-            _ => None,
-        };
-        let is_number = |at: &usize| {
-            parts[*at].parse::<usize>().is_ok()
-                && (parts[*at].len() > 2 && parts[*at].starts_with('0')
-                    || count(*at).is_some()
-                    || matches!(parts[..*at], [.., "part" | "shard"]))
-        };
-        let at = (0..parts.len()).find(is_number)?;
-        let length: usize = parts[..at].iter().map(|part| part.len() + 1).sum();
-        Some(Self { table: stem[..length].trim_end_matches(BREAKS), count: count(at) })
+        for (at, part) in parts.iter().enumerate() {
+            let count = match parts[at + 1..] {
+                ["of", count, ..] => count.parse().ok(),
+                _ => None,
+            };
+            let is_padded = part.len() > 2 && part.starts_with('0');
+            let is_announced = matches!(parts[..at], [.., "part" | "shard"]);
+            if part.parse::<usize>().is_ok() && (is_padded || count.is_some() || is_announced) {
+                let length: usize = parts[..at].iter().map(|part| part.len() + 1).sum();
+                return Some(Self { table: stem[..length].trim_end_matches(BREAKS), count });
+            }
+        }
+        None
     }
 }
 

@@ -20,9 +20,10 @@ pub(crate) struct MaybeGzip<R> {
 
 impl<R: BufRead> MaybeGzip<R> {
     pub(crate) fn new(mut input: R) -> io::Result<Self> {
-        let (plain, member) = match input.fill_buf()?.starts_with(&MAGIC) {
-            true => (None, Some(GzDecoder::new(input))),
-            false => (Some(input), None),
+        let (plain, member) = if input.fill_buf()?.starts_with(&MAGIC) {
+            (None, Some(GzDecoder::new(input)))
+        } else {
+            (Some(input), None)
         };
         Ok(Self { plain, member, has_trailing_bytes: false })
     }

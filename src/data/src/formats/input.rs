@@ -37,8 +37,10 @@ impl Mismatch {
 
     pub(super) fn in_file(self, file: &Path) -> DataError {
         let Self { at, expected, found, limit } = self;
-        let malformed = || DataError::Malformed { file: file.to_owned(), at, expected, found };
-        limit.map_or_else(malformed, unreadable(file))
+        match limit {
+            Some(limit) => unreadable(file)(limit),
+            None => DataError::Malformed { file: file.to_owned(), at, expected, found },
+        }
     }
 }
 

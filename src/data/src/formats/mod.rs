@@ -104,18 +104,16 @@ impl Source {
         } else {
             data
         };
-        let remark = data.constant_target_remark().filter(|_| !reading.test_only);
+        let remark = if reading.test_only { None } else { data.constant_target_remark() };
         Ok(data.with_remark(remark))
     }
 
     /// Only tables and lists of files can have other targets than classes.
     fn check_task(&self, hints: &Hints) -> Result<(), DataError> {
-        let has_only_classes = !matches!(self, Self::Folder { .. } | Self::Csv { .. });
-        let Some(task) =
-            hints.named_task().filter(|task| has_only_classes && !task.is_classification())
-        else {
+        let task = hints.named_task().unwrap_or_default();
+        if task.is_classification() || matches!(self, Self::Folder { .. } | Self::Csv { .. }) {
             return Ok(());
-        };
+        }
         let reason = format!(
             "it has one class for each sample; leave out --task {}, or give a table, or photos or texts with a \
              list of their targets",

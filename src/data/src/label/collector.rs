@@ -87,8 +87,10 @@ impl SampleTarget {
 
     /// The inverse of [`SampleTarget::to_cell`].
     pub(crate) fn from_cell(cell: &str) -> Self {
-        let labels = |_| Self::Labels(serde_json::from_str(cell).unwrap_or_default());
-        cell.parse().map_or_else(labels, Self::Number)
+        match cell.parse() {
+            Ok(number) => Self::Number(number),
+            Err(_) => Self::Labels(serde_json::from_str(cell).unwrap_or_default()),
+        }
     }
 }
 
@@ -206,8 +208,8 @@ impl Collector {
                 "the number is always {first}, so there is nothing to learn; {OTHER_COLUMN}"
             ));
         }
-        let is_beyond = |number: &&f64| number.abs() > MAX_MAGNITUDE;
-        let are_huge = self.numbers.iter().filter(is_beyond).count() * 2 > self.numbers.len();
+        let huge = self.numbers.iter().filter(|number| number.abs() > MAX_MAGNITUDE).count();
+        let are_huge = huge * 2 > self.numbers.len();
         let are_tiny = self.numbers.iter().all(|number| number.abs() < 1.0 / MAX_MAGNITUDE);
         if !test_only && (are_huge || are_tiny) {
             return Err("the numbers are too large or too small to learn; use another unit, or their logarithm".to_owned());

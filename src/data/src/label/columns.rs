@@ -157,8 +157,13 @@ pub(crate) fn bit(cell: &str) -> Option<bool> {
 
 /// As [`bit`], and also `yes` and `no`.
 pub(crate) fn flag(cell: &str) -> Option<bool> {
-    let says = |word: &str| cell.eq_ignore_ascii_case(word);
-    bit(cell).or_else(|| (says("yes") || says("no")).then(|| says("yes")))
+    if cell.eq_ignore_ascii_case("yes") {
+        Some(true)
+    } else if cell.eq_ignore_ascii_case("no") {
+        Some(false)
+    } else {
+        bit(cell)
+    }
 }
 
 /// Whether a cell says that its labels are unknown. An empty one says that there are none.

@@ -34,7 +34,10 @@ pub(crate) fn label_rank(name: &str) -> Option<usize> {
 pub(crate) fn list_rank(header: &str) -> Option<usize> {
     let words = words(header);
     // `class_0` and `class_1` are columns of single classes.
-    let (first, rest) = words.split_first().filter(|_| !header.contains(char::is_numeric))?;
+    if header.contains(char::is_numeric) {
+        return None;
+    }
+    let (first, rest) = words.split_first()?;
     match rest {
         [] => LIST_LABELS.iter().position(|names| has_word(names, first)),
         [last] if has_word("id name idx index", last) => {

@@ -38,7 +38,7 @@ impl Joining {
         let separator = recorded
             .filter(occurs)
             .or_else(|| SURE.into_iter().filter(occurs).max_by_key(count))
-            .or_else(|| Some(',').filter(may_separate))
+            .or_else(|| may_separate(&',').then_some(','))
             .or_else(|| {
                 DOUBTFUL
                     .into_iter()
@@ -52,13 +52,11 @@ impl Joining {
     /// Whether all cells have equally many items, each 0 or 1, with a place for every `known` label.
     fn has_only_bits(self, cells: &BTreeSet<&str>, known: &BTreeSet<&str>) -> bool {
         let length = cells.first().map_or(0, |cell| self.items(cell).len());
-        let are_bits = |items: Vec<String>| {
-            items.len() == length && items.iter().all(|item| item == "0" || item == "1")
-        };
-        let has_place = |label: &&str| label.parse().is_ok_and(|place: usize| place < length);
         length > 1
-            && known.iter().all(has_place)
-            && cells.iter().all(|cell| are_bits(self.items(cell)))
+            && known.iter().all(|label| label.parse().is_ok_and(|place: usize| place < length))
+            && cells.iter().map(|cell| self.items(cell)).all(|items| {
+                items.len() == length && items.iter().all(|item| item == "0" || item == "1")
+            })
     }
 
     fn items(self, cell: &str) -> Vec<String> {
@@ -114,30 +112,32 @@ pub(crate) fn without_zero_fraction(label: &str) -> &str {
 
 /// A name that is a list, or joins parts of which one recurs in another name.
 pub(crate) fn first_joined(names: &[String]) -> Option<&String> {
-    let recurring = |sign: char| {
-        let mut counts = BTreeMap::<&str, usize>::new();
-        for part in names.iter().flat_map(|name| BTreeSet::from_iter(parts(name, sign))) {
-            *counts.entry(part).or_default() += 1;
-        }
-        names.iter().find(|name| {
-            parts(name, sign).count() > 1 && parts(name, sign).any(|part| counts[part] > 1)
-        })
-    };
     // `[0, 10]` may be a range.
-    let is_list = |name: &&String| {
-        list_items(name)
-            .is_some_and(|items| items.len() > 2 || items.len() == 2 && name.contains(QUOTES))
-    };
-    names.iter().find(is_list).or_else(|| SURE.into_iter().find_map(recurring))
+    names
+        .iter()
+        .find(|name| {
+            list_items(name)
+                .is_some_and(|items| items.len() > 2 || items.len() == 2 && name.contains(QUOTES))
+        })
+        .or_else(|| SURE.into_iter().find_map(|sign| first_with_recurring_part(names, sign)))
+}
+
+fn first_with_recurring_part(names: &[String], sign: char) -> Option<&String> {
+    let mut counts = BTreeMap::<&str, usize>::new();
+    for part in names.iter().flat_map(|name| BTreeSet::from_iter(parts(name, sign))) {
+        *counts.entry(part).or_default() += 1;
+    }
+    names.iter().find(|name| {
+        parts(name, sign).count() > 1 && parts(name, sign).any(|part| counts[part] > 1)
+    })
 }
 
 /// The items of a list, a tuple or a set; `None` for any other cell.
 fn list_items(cell: &str) -> Option<Vec<String>> {
     let within = |open, close| cell.strip_prefix(open)?.strip_suffix(close).map(str::trim);
-    let is_python = |inner: &&str| inner.is_empty() || inner.starts_with(QUOTES);
     let Some(inner) = within('[', ']')
         .or_else(|| within('{', '}'))
-        .or_else(|| within('(', ')').filter(is_python))
+        .or_else(|| within('(', ')').filter(|inner| inner.is_empty() || inner.starts_with(QUOTES)))
     else {
         return (cell == "set()").then(Vec::new);
     };
@@ -173,7 +173,7 @@ fn first_item(text: &str) -> Option<(String, &str)> {
 /// A text in quotes, or else all up to one of the `ends`. `None` for an open quote, or for brackets as in `[a] [b]`.
 fn first_value<'a>(text: &'a str, ends: &[char]) -> Option<(String, &'a str)> {
     let mut letters = text.chars();
-    let Some(quote) = letters.next().filter(|first| QUOTES.contains(first)) else {
+    let Some(quote @ ('\'' | '"')) = letters.next() else {
         let (bare, after) = text.split_at(text.find(ends).unwrap_or(text.len()));
         return (!bare.contains(['[', ']'])).then(|| (bare.to_owned(), after));
     };

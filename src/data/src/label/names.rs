@@ -37,9 +37,8 @@ pub(crate) fn unlabelled_marks(labels: &BTreeSet<&str>, hints: &Hints) -> Vec<&'
         return Vec::new();
     }
 
-    let number = |label: &str| label.strip_suffix(".0").unwrap_or(label).parse::<i64>().ok();
-    let numbers = BTreeSet::from_iter(labels.iter().filter_map(|label| number(label)));
-    let known = BTreeSet::from_iter(hints.classes.iter().filter_map(|class| number(class)));
+    let numbers = BTreeSet::from_iter(labels.iter().filter_map(|label| whole_number(label)));
+    let known = BTreeSet::from_iter(hints.classes.iter().filter_map(|class| whole_number(class)));
     let is_class = |mark: i64| {
         let others = Vec::from_iter(numbers.iter().copied().filter(|other| *other != mark));
         let stands_apart = match others[..] {
@@ -52,7 +51,11 @@ pub(crate) fn unlabelled_marks(labels: &BTreeSet<&str>, hints: &Hints) -> Vec<&'
         known.contains(&mark)
             || numbers.contains(&mark) && (hints.insists_on_classes() || !stands_apart)
     };
-    MARKS.into_iter().filter(|mark| !number(mark).is_some_and(is_class)).collect()
+    MARKS.into_iter().filter(|mark| !whole_number(mark).is_some_and(is_class)).collect()
+}
+
+fn whole_number(label: &str) -> Option<i64> {
+    label.strip_suffix(".0").unwrap_or(label).parse().ok()
 }
 
 /// Remarks on classes that probably are none of their own.

@@ -23,14 +23,15 @@ pub(crate) enum Split {
 
 impl Split {
     pub(crate) fn of(name: &str) -> Option<Self> {
-        let split = |word: &String| match without_container(word) {
+        let words = words(name);
+        let splits = words.iter().filter_map(|word| match without_container(word) {
             word if word == "trainval" || TRAIN_NAMES.contains(&word) => Some(Self::Train),
             word if word == "evaluation" || TEST_NAMES.contains(&word) => {
                 Some(if word.starts_with("test") { Self::Test } else { Self::Validation })
             }
             _ => None,
-        };
-        words(name).iter().filter_map(split).min()
+        });
+        splits.min()
     }
 }
 
@@ -72,14 +73,11 @@ impl SplitColumn {
     /// The column of a list that is named as one of splits.
     pub(crate) fn by_name(table: &Cells<'_>) -> Option<Self> {
         (0..table.header().len()).map(|index| Self::new(table, index)).find(|column| {
-            let named = || table.column(column.index).filter_map(|cell| column.split(cell)).count();
-            match column.flagged.is_some() || column.is_named(table, NAMES) {
-                true => named() > 0,
-                false => {
-                    column.is_named(table, VAGUE_NAMES)
-                        && named() >= table.rows().div_ceil(2).max(1)
-                }
+            let mut named = table.column(column.index).filter_map(|cell| column.split(cell));
+            if column.flagged.is_some() || column.is_named(table, NAMES) {
+                return named.next().is_some();
             }
+            column.is_named(table, VAGUE_NAMES) && named.count() >= table.rows().div_ceil(2).max(1)
         })
     }
 
@@ -87,10 +85,12 @@ impl SplitColumn {
     pub(crate) fn by_cells(table: &Cells<'_>, index: usize) -> Option<Self> {
         let column = Self::new(table, index);
         let split =
-            |cell: &str| column.split(Some(cell).filter(|cell| cell.len() <= MAX_NAME_BYTES)?);
+            |cell: &str| if cell.len() <= MAX_NAME_BYTES { column.split(cell) } else { None };
         let is_named = column.is_named(table, SURE_NAMES);
-        let is_odd = |cell: &&str| split(cell).is_none() && !(is_named && cell.is_empty());
-        let mut odd = table.some_rows().map(|row| table.cell(row, index)).filter(is_odd);
+        let mut odd = table
+            .some_rows()
+            .map(|row| table.cell(row, index))
+            .filter(|cell| split(cell).is_none() && !(is_named && cell.is_empty()));
         if odd.nth(table.some_rows().count() / ONE_IN).is_some() {
             return None;
         }
@@ -141,15 +141,15 @@ impl SplitColumn {
             .iter()
             .filter(|row| self.split(table.cell(**row, self.index)).is_none())
             .collect();
-        match odd.first().filter(|_| odd.len() * ONE_IN > labelled.len()) {
-            None => Ok(()),
-            Some(row) => Err(format!(
-                "has {} cells such as `{:.40}` in `{}`, which name no split; write {} in each, or remove the column",
-                odd.len(),
-                shown(table.cell(**row, self.index)),
-                shown(&table.header()[self.index]),
-                if self.flagged.is_some() { "0 or 1" } else { "train or test" },
-            )),
+        if odd.len() * ONE_IN <= labelled.len() {
+            return Ok(());
         }
+        Err(format!(
+            "has {} cells such as `{:.40}` in `{}`, which name no split; write {} in each, or remove the column",
+            odd.len(),
+            shown(table.cell(*odd[0], self.index)),
+            shown(&table.header()[self.index]),
+            if self.flagged.is_some() { "0 or 1" } else { "train or test" }
+        ))
     }
 }

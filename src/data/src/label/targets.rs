@@ -139,9 +139,9 @@ impl Targets {
     /// The number of a sample, or 0 or 1 for a label.
     fn value(&self, sample: usize, output: usize) -> f64 {
         let bytes = self.of_sample(sample);
-        match bytes.first_chunk().filter(|_| self.task == Task::Regression) {
-            Some(number) => f64::from_le_bytes(*number),
-            None => f64::from(has_bit(bytes, output)),
+        match bytes.first_chunk() {
+            Some(number) if self.task == Task::Regression => f64::from_le_bytes(*number),
+            _ => f64::from(has_bit(bytes, output)),
         }
     }
 

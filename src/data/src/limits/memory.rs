@@ -59,7 +59,8 @@ pub fn room() -> Option<u64> {
     // macOS enlarges its swap when it is needed, so little ever counts as free.
     let least = if cfg!(target_os = "macos") { system.total_memory() / 4 } else { 0 };
     // The system gives 0 if it does not know.
-    Some(free.max(least)).filter(|room| *room > 0)
+    let room = free.max(least);
+    (room > 0).then_some(room)
 }
 
 #[cfg(any(test, target_os = "linux"))]

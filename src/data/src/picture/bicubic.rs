@@ -31,16 +31,17 @@ fn taps(frame: Frame, length: usize, short: usize, block: usize, margin: usize) 
     let offset = ((resized - frame.side() as f64) / 2.0).round_ties_even();
     let scale = length as f64 / block as f64 / resized;
     let width = scale.max(1.0);
-    let taps = |at: usize| {
+    let mut taps = Vec::with_capacity(frame.side());
+    for at in 0..frame.side() {
         let centre = (offset + at as f64 + 0.5) * scale + margin as f64 / block as f64;
         let first = (centre - 2.0 * width + 0.5) as usize;
         let end = ((centre + 2.0 * width + 0.5) as usize).min(length.div_ceil(block));
         let weights = (first..end).map(|x| cubic((x as f64 - centre + 0.5) * (1.0 / width)));
         let total: f64 = weights.clone().sum();
         let fixed = |weight: f64| (weight / total * f64::from(1 << PRECISION)).round() as i32;
-        Taps { first, weights: weights.map(fixed).collect() }
-    };
-    (0..frame.side()).map(taps).collect()
+        taps.push(Taps { first, weights: weights.map(fixed).collect() });
+    }
+    taps
 }
 
 fn byte(sum: i32) -> u8 {
@@ -70,7 +71,9 @@ pub(super) fn square(image: &Raster, margins: [usize; 2], frame: Frame) -> (Dims
     for Taps { first, weights } in &down {
         sums.fill(0);
         for (row, weight) in narrow.chunks_exact(sums.len()).skip(first - top).zip(weights) {
-            sums.iter_mut().zip(row).for_each(|(sum, pixel)| *sum += i32::from(*pixel) * weight);
+            for (sum, pixel) in sums.iter_mut().zip(row) {
+                *sum += i32::from(*pixel) * weight;
+            }
         }
         pixels.extend(sums.iter().copied().map(byte));
     }
@@ -81,7 +84,9 @@ fn resize_row<const C: usize>(row: &[u8], across: &[Taps], resized: &mut Vec<u8>
     for Taps { first, weights } in across {
         let mut sums = [0; C];
         for (pixel, weight) in row.as_chunks::<C>().0[*first..].iter().zip(weights) {
-            (0..C).for_each(|c| sums[c] += i32::from(pixel[c]) * weight);
+            for (sum, value) in sums.iter_mut().zip(pixel) {
+                *sum += i32::from(*value) * weight;
+            }
         }
         resized.extend(sums.map(byte));
     }

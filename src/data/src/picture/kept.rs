@@ -121,21 +121,23 @@ pub(crate) fn kept_photo(
 ) -> Option<Vec<u8>> {
     let target = Target::Photo(frame);
     let by_means = original.takes_block_means(target, tones);
-    let from_decoded = || {
-        let Entry { description: scale, bytes: pixels, .. } =
-            journal.get(Product::Decoded { by_means }.key(hash, tones))?;
-        let dims @ Dims { height, columns, channels } = original.dims;
-        let fits = [1, BLOCK_SIDE].contains(&scale)
-            && pixels.len() == height.div_ceil(scale) * columns.div_ceil(scale) * channels;
-        let decoded =
-            fits.then_some(Decoded { image: Raster { dims, scale, pixels }, original })?;
-        Some(decoded.to_picture(target).ok()?.pixels)
+    let planes = match journal.get::<()>(Product::Framed { frame, by_means }.key(hash, tones)) {
+        Some(entry) => entry.bytes,
+        None => {
+            let Entry { description: scale, bytes: pixels, .. } =
+                journal.get(Product::Decoded { by_means }.key(hash, tones))?;
+            let dims @ Dims { height, columns, channels } = original.dims;
+            let fits = [1, BLOCK_SIDE].contains(&scale)
+                && pixels.len() == height.div_ceil(scale) * columns.div_ceil(scale) * channels;
+            if !fits {
+                return None;
+            }
+            let decoded = Decoded { image: Raster { dims, scale, pixels }, original };
+            decoded.to_picture(target).ok()?.pixels
+        }
     };
-    let framed = journal
-        .get::<()>(Product::Framed { frame, by_means }.key(hash, tones))
-        .map(|entry| entry.bytes);
-    Some(framed.or_else(from_decoded)?.repeat(3 / original.dims.channels))
-        .filter(|photo| photo.len() == frame.values())
+    let photo = planes.repeat(3 / original.dims.channels);
+    (photo.len() == frame.values()).then_some(photo)
 }
 
 impl Picture {

@@ -78,14 +78,13 @@ pub fn shorter_side(bytes: &[u8]) -> Option<usize> {
 
 /// As [`photo`], for the planes of an image in memory.
 pub(crate) fn enlarged(dims: Dims, planes: &[u8], frame: Frame) -> Vec<u8> {
-    let resized = |plane: &[u8]| {
+    let mut resized = Vec::new();
+    for plane in planes.chunks_exact(dims.height * dims.columns) {
         let plane = Raster { dims: Dims { channels: 1, ..dims }, scale: 1, pixels: plane.to_vec() };
         let (_, pixels) = bicubic::square(&plane, [0, 0], frame);
-        pixels
-    };
-    let planes: Vec<u8> =
-        planes.chunks_exact(dims.height * dims.columns).flat_map(resized).collect();
-    planes.repeat(3 / dims.channels)
+        resized.extend(pixels);
+    }
+    resized.repeat(3 / dims.channels)
 }
 
 /// A photo in the square of `from`, resized to that of `to`.
@@ -100,12 +99,15 @@ fn check_length(file: &[u8]) -> Result<(), ImageFlaw> {
 /// The brightness of three planes.
 fn grey(planes: &[u8]) -> Vec<u8> {
     let size = planes.len() / BRIGHTNESS.len();
-    let brightness = |at: usize| {
-        let weighted = |(plane, weight)| u32::from(planes[plane * size + at]) * weight;
-        let sum: u32 = BRIGHTNESS.into_iter().enumerate().map(weighted).sum();
-        ((sum + 500) / 1000) as u8
-    };
-    (0..size).map(brightness).collect()
+    let mut grey = Vec::with_capacity(size);
+    for at in 0..size {
+        let mut sum = 0;
+        for (plane, weight) in BRIGHTNESS.into_iter().enumerate() {
+            sum += u32::from(planes[plane * size + at]) * weight;
+        }
+        grey.push(((sum + 500) / 1000) as u8);
+    }
+    grey
 }
 
 #[cfg(test)]

@@ -20,18 +20,20 @@ struct Span {
 fn spans(length: usize, short: usize, side: usize, scale: usize) -> Vec<Span> {
     let whole = 2 * side * scale;
     let start = side * (length - short);
-    let span = |i: usize| {
+    let mut spans = Vec::with_capacity(side);
+    for i in 0..side {
         let from = start + 2 * short * i;
         let to = start + 2 * short * (i + 1);
         let first = from / whole;
         let last = (to - 1) / whole;
-        let weights = match first == last {
-            true => [to - from, 0],
-            false => [whole * (first + 1) - from, to - whole * last],
+        let weights = if first == last {
+            [to - from, 0]
+        } else {
+            [whole * (first + 1) - from, to - whole * last]
         };
-        Span { first, last, weights }
-    };
-    (0..side).map(span).collect()
+        spans.push(Span { first, last, weights });
+    }
+    spans
 }
 
 impl Span {
@@ -70,7 +72,9 @@ fn resized<const C: usize>(image: &Raster, side: usize) -> Vec<u8> {
             let row = pixels[row * columns * C..][..columns * C].as_chunks::<C>().0;
             for (sum, span) in sums.iter_mut().zip(&across) {
                 let own = covered(row, *span, whole as u32);
-                (0..C).for_each(|c| sum[c] += u64::from(own[c]) * weight as u64);
+                for c in 0..C {
+                    sum[c] += u64::from(own[c]) * weight as u64;
+                }
             }
         }
         all.extend(sums.as_flattened().iter().map(|sum| ((sum + total / 2) / total) as u8));
@@ -83,7 +87,9 @@ fn covered<const C: usize>(row: &[[u8; C]], span: Span, whole: u32) -> [u32; C] 
     let Span { first, last, weights: [head, tail] } = span;
     let mut sum = [0_u32; C];
     for pixel in row.get(first + 1..last).unwrap_or_default() {
-        (0..C).for_each(|c| sum[c] += u32::from(pixel[c]));
+        for c in 0..C {
+            sum[c] += u32::from(pixel[c]);
+        }
     }
     let head = head as u32;
     let tail = tail as u32;

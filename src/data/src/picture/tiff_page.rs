@@ -65,7 +65,10 @@ fn page(bytes: &[u8], target: Target, converter: &mut Converter) -> Result<Raste
     if pixels.len() != area * samples {
         return Err(UNSUPPORTED);
     }
-    if let Some(palette) = palette.filter(|_| as_grey.is_some() && samples == 1) {
+    if let Some(palette) = palette
+        && as_grey.is_some()
+        && samples == 1
+    {
         let dims = target.check(dims.height, dims.columns, 3)?;
         let count = palette.len() / 3;
         let colour = |grey: u8| {

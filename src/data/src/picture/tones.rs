@@ -131,8 +131,10 @@ impl Seen {
 
     /// The tones that show these images.
     pub(crate) fn tones(&self) -> Tones {
-        let needed = |peak: u16| (16 - peak.leading_zeros() as u8).next_multiple_of(2).max(8);
-        let bits = self.peak.map_or(16, needed);
+        let bits = match self.peak {
+            Some(peak) => (16 - peak.leading_zeros() as u8).next_multiple_of(2).max(8),
+            None => 16,
+        };
         let window = self.spans.and_then(|(stored, wide)| {
             let in_range = |value: f64| value.clamp(0.0, f64::from(u16::MAX));
             let kept = in_range(wide.high) - in_range(wide.low);
@@ -147,7 +149,7 @@ impl Seen {
         let ground =
             (self.light * FEW > self.transparent).then_some(if are_all_light { 0 } else { 128 });
         Tones {
-            bits: Some(bits).filter(|bits| *bits < 16 && window.is_none()),
+            bits: (bits < 16 && window.is_none()).then_some(bits),
             window,
             ground,
             fast_decode: false,

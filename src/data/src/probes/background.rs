@@ -44,6 +44,15 @@ impl Levels {
         (low == high && self.darkest < self.lightest).then_some(low)
     }
 
+    fn is_ink_on_paper(&self) -> bool {
+        let contrast = self.lightest - self.darkest;
+        let [low, paper, high] = self.edge;
+        // Paper may lie in a shadow, but a dark ground that is not black is a scene.
+        contrast >= 2 * MIN_CONTRAST
+            && high - low <= contrast / 4
+            && !(MIN_CONTRAST..=u8::MAX / 2).contains(&paper)
+    }
+
     fn is_blank(&self) -> bool {
         self.lightest - self.darkest < MIN_CONTRAST
     }
@@ -106,28 +115,21 @@ impl Background {
 pub(crate) fn have_ink_on_paper(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
     let all = classes.iter().flatten().map(|image| Levels::of(dims, image));
     let shown: Vec<Levels> = all.filter(|levels| !levels.is_blank()).collect();
-    let is_clear = |levels: &&Levels| {
-        let contrast = levels.lightest - levels.darkest;
-        let [low, paper, high] = levels.edge;
-        // Paper may lie in a shadow, but a dark ground that is not black is a scene.
-        contrast >= 2 * MIN_CONTRAST
-            && high - low <= contrast / 4
-            && !(MIN_CONTRAST..=u8::MAX / 2).contains(&paper)
-    };
-    shown.iter().filter(is_clear).count() * 5 >= shown.len() * 4
+    shown.iter().filter(|levels| levels.is_ink_on_paper()).count() * 5 >= shown.len() * 4
 }
 
 /// Whether a tenth of the images have colours, which inverting would falsify.
 fn have_colours(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
     let area = dims.height * dims.columns;
-    let is_coloured = |image: &[u8]| {
-        let differs = |at: &usize| {
-            image[*at..].iter().step_by(area).any(|level| level.abs_diff(image[*at]) > COLOURED)
-        };
-        (0..area).filter(differs).count() * 50 > area
-    };
     let images = classes.iter().flatten();
-    images.clone().filter(|image| is_coloured(image)).count() * 10 > images.count()
+    images.clone().filter(|image| is_coloured(image, area)).count() * 10 > images.count()
+}
+
+fn is_coloured(image: &[u8], area: usize) -> bool {
+    let coloured = (0..area).filter(|at| {
+        image[*at..].iter().step_by(area).any(|level| level.abs_diff(image[*at]) > COLOURED)
+    });
+    coloured.count() * 50 > area
 }
 
 #[cfg(test)]

@@ -8,8 +8,11 @@ const MAX_LABELS: usize = 16;
 
 impl Data {
     pub(crate) fn find_cues(&self) -> Cues {
-        let find = |labels: Vec<Label>| self.examine_by(&labels, Cues::of);
-        self.partitions().into_iter().map(find).fold(Cues::default(), Cues::or)
+        let mut cues = Cues::default();
+        for labels in self.partitions() {
+            cues = cues.or(self.examine_by(&labels, Cues::of));
+        }
+        cues
     }
 
     /// What `probe` finds in some training images of each class.
@@ -32,11 +35,12 @@ impl Data {
         let Some(targets) = train.targets() else { return vec![train.labels().to_vec()] };
         let outputs = self.names().len();
 
-        let partition = |column: usize| {
+        let mut partitions = Vec::new();
+        for column in (0..outputs).step_by(outputs.div_ceil(MAX_LABELS).max(1)) {
             let values = Vec::from_iter(targets.column(column));
             let mean = values.iter().sum::<f64>() / values.len() as f64;
-            values.iter().map(|value| Label::from(*value > mean)).collect()
-        };
-        (0..outputs).step_by(outputs.div_ceil(MAX_LABELS).max(1)).map(partition).collect()
+            partitions.push(values.iter().map(|value| Label::from(*value > mean)).collect());
+        }
+        partitions
     }
 }

@@ -2,8 +2,6 @@
 //!
 //! That takes two handed classes. A class is handed if its images share an asymmetry.
 
-use std::ops::Range;
-
 use crate::shape::{Dims, spans};
 
 /// Resolutions at which local patterns are counted, to find a shape at any position.
@@ -89,28 +87,28 @@ struct Edge {
 /// The main edge in each cell of a grid.
 fn edges(dims: Dims, image: &[u8]) -> Vec<Edge> {
     let Dims { height, columns, .. } = dims;
-    let cell = |down: Range<usize>, across: Range<usize>| {
-        let mut straight: i64 = 0;
-        let mut slanted: i64 = 0;
-        for plane in image.chunks(height * columns) {
-            for at in down.clone().flat_map(|y| across.clone().map(move |x| y * columns + x)) {
-                let [top_left, top_right, bottom_left, bottom_right] =
-                    [0, 1, columns, columns + 1].map(|offset| i64::from(plane[at + offset]));
-                let x = top_right + bottom_right - top_left - bottom_left;
-                let y = bottom_left + bottom_right - top_left - top_right;
-                straight += x * x - y * y;
-                slanted += 2 * x * y;
+    let mut edges = Vec::new();
+    for down in spans(height - 1, EDGE_GRID) {
+        for across in spans(columns - 1, EDGE_GRID) {
+            let mut straight: i64 = 0;
+            let mut slanted: i64 = 0;
+            for plane in image.chunks(height * columns) {
+                for at in down.clone().flat_map(|y| across.clone().map(move |x| y * columns + x)) {
+                    let [top_left, top_right, bottom_left, bottom_right] =
+                        [0, 1, columns, columns + 1].map(|offset| i64::from(plane[at + offset]));
+                    let x = top_right + bottom_right - top_left - bottom_left;
+                    let y = bottom_left + bottom_right - top_left - top_right;
+                    straight += x * x - y * y;
+                    slanted += 2 * x * y;
+                }
             }
+            let margin = straight.abs() - slanted.abs();
+            let direction =
+                if margin > 0 { usize::from(straight > 0) } else { 2 + usize::from(slanted > 0) };
+            edges.push(Edge { direction, strength: margin.abs().isqrt() });
         }
-        let margin = straight.abs() - slanted.abs();
-        let direction =
-            if margin > 0 { usize::from(straight > 0) } else { 2 + usize::from(slanted > 0) };
-        Edge { direction, strength: margin.abs().isqrt() }
-    };
-    let row = |down: Range<usize>| {
-        spans(columns - 1, EDGE_GRID).map(move |across| cell(down.clone(), across))
-    };
-    spans(height - 1, EDGE_GRID).flat_map(row).collect()
+    }
+    edges
 }
 
 /// How strongly two directions occur at each offset. This finds a tip such as `>` in any colour, even on clutter.

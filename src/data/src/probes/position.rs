@@ -26,7 +26,9 @@ pub(super) fn matters(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
 fn mean(dims: Dims, images: &[&[u8]]) -> Vec<i64> {
     let mut sums = vec![0; dims.height * dims.columns];
     for plane in images.iter().flat_map(|image| image.chunks(dims.height * dims.columns)) {
-        sums.iter_mut().zip(plane).for_each(|(sum, pixel)| *sum += i64::from(*pixel));
+        for (sum, pixel) in sums.iter_mut().zip(plane) {
+            *sum += i64::from(*pixel);
+        }
     }
     sums.into_iter().map(|sum| 16 * sum / images.len() as i64).collect()
 }
@@ -34,12 +36,12 @@ fn mean(dims: Dims, images: &[&[u8]]) -> Vec<i64> {
 /// The squared distance after shifting one image; its edge is repeated.
 fn distance(dims: Dims, one: &[i64], other: &[i64], (down, right): (isize, isize)) -> i64 {
     let moved = |at: usize, by, size: usize| at.saturating_add_signed(by).min(size - 1);
-    let row = |(y, row): (usize, &[i64])| -> i64 {
+    let mut sum = 0;
+    for (y, row) in other.chunks(dims.columns).enumerate() {
         let from = &one[moved(y, down, dims.height) * dims.columns..];
-        row.iter()
-            .enumerate()
-            .map(|(x, level)| (level - from[moved(x, right, dims.columns)]).pow(2))
-            .sum()
-    };
-    other.chunks(dims.columns).enumerate().map(row).sum()
+        for (x, level) in row.iter().enumerate() {
+            sum += (level - from[moved(x, right, dims.columns)]).pow(2);
+        }
+    }
+    sum
 }

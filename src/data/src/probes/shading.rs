@@ -58,13 +58,14 @@ fn shaded_cells(grey: &[i32], columns: usize) -> usize {
         .collect();
     let tone = median(inside.iter().map(|cells| cells[4]).collect());
     let noise = (2 * grain).min(contrast / 64);
-    let is_shaded = |cells: &&[i32; 9]| {
+    let mut shaded = 0;
+    for cells in inside {
         let is_gentle = cells.iter().all(|a| cells.iter().all(|b| a - b < contrast / 3));
         // A straight edge between two inks is flat along its own direction.
         let is_uneven = (0..4).all(|at| bend(cells[at], cells[4], cells[8 - at]) > noise);
-        is_gentle && is_uneven && (cells[4] - tone).abs() > contrast / 16
-    };
-    inside.iter().filter(is_shaded).count()
+        shaded += usize::from(is_gentle && is_uneven && (cells[4] - tone).abs() > contrast / 16);
+    }
+    shaded
 }
 
 #[cfg(test)]

@@ -50,8 +50,9 @@ impl Data {
         test: (&[u8], &[u8]),
     ) -> Result<Self, ArrayError> {
         let [channels, height, width] = shape;
-        let dims = Dims::new(height, width, channels).filter(|_| [1, 3].contains(&channels));
-        let dims = dims.ok_or(ArrayError::Shape)?;
+        let (Some(dims), 1 | 3) = (Dims::new(height, width, channels), channels) else {
+            return Err(ArrayError::Shape);
+        };
         let classes = count_classes(dims.values(), train, test)?;
         let splits = [train, test].map(|(pixels, labels)| {
             Split::new(Images::new(dims.values(), pixels.to_vec()), labels.to_vec())
@@ -72,15 +73,15 @@ impl Data {
         let width = Dims::new(1, columns.len(), 1).ok_or(ArrayError::Shape)?.values();
         let classes = count_classes(width, train, test)?;
         let (train_numbers, _) = train;
-        let column = |(at, &name): (usize, &&str)| {
+        let mut table = Vec::new();
+        for (at, &name) in columns.iter().enumerate() {
             let cells = train_numbers.iter().skip(at).step_by(width).copied();
             let numbers: Vec<f64> = cells.filter(|number| number.is_finite()).collect();
             // A constant column stays, so that the model takes rows of the same width.
             let mean = numbers.first().copied().unwrap_or_default();
-            let constant = || Column { name: name.to_owned(), mean, deviation: 1.0, text: None };
-            Column::of(name, None, &numbers).unwrap_or_else(constant)
-        };
-        let table: Vec<Column> = columns.iter().enumerate().map(column).collect();
+            let constant = Column { name: name.to_owned(), mean, deviation: 1.0, text: None };
+            table.push(Column::of(name, None, &numbers).unwrap_or(constant));
+        }
         let splits = [train, test].map(|(numbers, labels)| {
             Split::new(Images::new(width, Column::scaled(&table, numbers)), labels.to_vec())
         });

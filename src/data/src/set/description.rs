@@ -66,9 +66,12 @@ impl Data {
                 format!("{target} (multilabel), {mean:.1} a sample: {}", listed_names(self.names()))
             }
             Task::Regression => {
-                let numbers = || all.clone().flat_map(Targets::numbers);
-                let least = rounded(numbers().fold(f64::INFINITY, f64::min));
-                let most = rounded(numbers().fold(f64::NEG_INFINITY, f64::max));
+                let (mut least, mut most) = (f64::INFINITY, f64::NEG_INFINITY);
+                for number in all.flat_map(Targets::numbers) {
+                    least = least.min(number);
+                    most = most.max(number);
+                }
+                let [least, most] = [least, most].map(rounded);
                 format!("{target} (regression), from {least} to {most}")
             }
         };

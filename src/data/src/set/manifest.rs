@@ -264,8 +264,7 @@ impl Manifest {
 
     /// The hash of each piece, in order.
     pub fn hashes(&self) -> impl Iterator<Item = PieceHash> {
-        let hash = |text: &String| blake3::Hash::from_hex(text).ok().map(PieceHash::from);
-        self.pieces.iter().filter_map(hash)
+        self.pieces.iter().filter_map(|text| blake3::Hash::from_hex(text).ok().map(PieceHash::from))
     }
 
     /// Bytes of piece `number`.

@@ -278,8 +278,10 @@ impl Data {
     /// Reads the files of [`Source::read`] again, if that may give another split.
     #[doc(hidden)]
     pub fn split_by(&self, split: SplitPlan) -> Option<Self> {
-        let may_differ = self.is_held_out() && split != SplitPlan::default();
-        let (source, reading) = self.origin.as_deref().filter(|_| may_differ)?;
+        if !self.is_held_out() || split == SplitPlan::default() {
+            return None;
+        }
+        let (source, reading) = self.origin.as_deref()?;
         source.read_with(reading, &Hints { split, ..Hints::default() }, &mut |_, _| {}).ok()
     }
 
@@ -297,10 +299,7 @@ impl Data {
     #[doc(hidden)]
     pub fn cues(&self) -> Cues {
         let has_none = self.is_drawn() || self.sample_kind() != SampleKind::Pixels;
-        *self.content.cues.get_or_init(|| match has_none {
-            true => Cues::default(),
-            false => self.find_cues(),
-        })
+        *self.content.cues.get_or_init(|| if has_none { Cues::default() } else { self.find_cues() })
     }
 
     /// The background of the training images.
@@ -319,9 +318,10 @@ impl Data {
         let Shape { height, channels, .. } = self.shape();
         let columns = self.shape().columns();
         let numbered = self.names().iter().enumerate().all(|(i, name)| *name == i.to_string());
-        let names = match numbered {
-            true => String::new(),
-            false => format!(":{}", blake3::hash(self.content.names.join("/").as_bytes())),
+        let names = if numbered {
+            String::new()
+        } else {
+            format!(":{}", blake3::hash(self.content.names.join("/").as_bytes()))
         };
         let task = match self.task() {
             Task::Classification => String::new(),

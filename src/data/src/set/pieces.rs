@@ -66,7 +66,8 @@ impl Header {
 fn take_part(range: &mut Range<u64>, len: u64) -> Option<Range<u64>> {
     let Range { start, end } = *range;
     *range = start.saturating_sub(len)..end.saturating_sub(len);
-    Some(start..end.min(len)).filter(|part| !part.is_empty())
+    let part = start..end.min(len);
+    (!part.is_empty()).then_some(part)
 }
 
 /// Appends what lies of `range` in a part with `count` items of `width` bytes.
@@ -169,10 +170,10 @@ pub(super) fn verified(manifest: &Manifest, store: SampleStore) -> io::Result<Op
         }
         unplaced.drain(..unplaced.len() - rest.len());
     }
-    let Some(Header { labels, targets, width, .. }) = header.filter(|_| places.len() == count)
-    else {
+    let Some(Header { labels, targets, width, .. }) = header else { return Ok(None) };
+    if places.len() != count {
         return Ok(None);
-    };
+    }
     let rows = StoredRows::from_places(Arc::new(store), places, width);
     let all = match manifest.jpeg_bytes() {
         Some(_) => Split::jpeg(JpegRows::stored(rows, shape.height), labels),

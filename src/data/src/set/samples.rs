@@ -217,7 +217,9 @@ impl Split {
         let all = self.images(1);
         let samples = samples.into_iter();
         let mut pixels = Vec::with_capacity(samples.len() * all.width);
-        samples.for_each(|sample| pixels.extend_from_slice(all.row(sample)));
+        for sample in samples {
+            pixels.extend_from_slice(all.row(sample));
+        }
         Images { width: all.width, pixels }
     }
 

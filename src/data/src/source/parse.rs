@@ -40,8 +40,8 @@ impl FromStr for Source {
                     };
                 };
                 let path = at_home(text, std::env::home_dir());
-                let (path, label) =
-                    split_label(&path).filter(|_| format.takes_label()).unwrap_or((path, None));
+                let labelled = if format.takes_label() { split_label(&path) } else { None };
+                let (path, label) = labelled.unwrap_or((path, None));
                 let source = (format.source)(path, label);
                 if let Self::Folder { path } = &source
                     && holds_documents(path)
@@ -57,11 +57,13 @@ impl FromStr for Source {
 /// Splits `PATH:LABEL`. Paths may contain colons, so the longest existing path wins; otherwise the last
 /// colon, if no slash follows it.
 fn split_label(path: &Path) -> Option<(PathBuf, Option<String>)> {
-    let text = path.to_str().filter(|_| !path.exists())?;
+    if path.exists() {
+        return None;
+    }
+    let text = path.to_str()?;
     let mut cuts = text.rmatch_indices(':').map(|(at, _)| (&text[..at], &text[at + 1..]));
-    let is_there = |(path, _): &(&str, &str)| Path::new(path).exists();
     let last = cuts.clone().next().filter(|(_, label)| !label.contains(['/', '\\']));
-    let (path, label) = cuts.find(is_there).or(last)?;
+    let (path, label) = cuts.find(|(path, _)| Path::new(path).exists()).or(last)?;
     Some((path.into(), Some(label.to_owned())))
 }
 
@@ -92,9 +94,10 @@ fn bare(given: &str) -> Result<Source, DataError> {
     }
     // No kind contains these characters.
     let kind = given.split(':').next().unwrap_or_default();
-    Err(match kind.contains(['.', '~', '/', '\\']) {
-        true => DataError::Absent { path },
-        false => DataError::Unknown { given: given.to_owned() },
+    Err(if kind.contains(['.', '~', '/', '\\']) {
+        DataError::Absent { path }
+    } else {
+        DataError::Unknown { given: given.to_owned() }
     })
 }
 

@@ -79,10 +79,11 @@ impl Class<'_> {
             }),
             Search::Following(reach) => try_join(&mut sets, needs, |sets| {
                 for (at, one) in thumbnails.iter().enumerate() {
-                    let others = (at + 1..images.len()).take(reach);
-                    others
-                        .filter(|other| one.distance(&thumbnails[*other]) < near)
-                        .for_each(|other| sets.join(at, other));
+                    for other in (at + 1..images.len()).take(reach) {
+                        if one.distance(&thumbnails[other]) < near {
+                            sets.join(at, other);
+                        }
+                    }
                 }
             }),
         };
@@ -93,7 +94,9 @@ impl Class<'_> {
         let pairs = |back| (back..images.len()).map(move |at| (at, back)).filter(resembles);
         let in_order = pairs(1).count() * 2 <= images.len()
             || try_join(&mut sets, needs, |sets| {
-                (1..=SERIES_REACH).flat_map(pairs).for_each(|(at, back)| sets.join(at, at - back))
+                for (at, back) in (1..=SERIES_REACH).flat_map(pairs) {
+                    sets.join(at, at - back);
+                }
             });
         let frames: Vec<_> = names.iter().filter(|name| is_frame(name)).collect();
         let series: BTreeSet<_> = frames.iter().map(|name| origin(name)).collect();

@@ -56,10 +56,10 @@ pub(crate) fn row_leak_warning(
     };
     let is_measured = |(column, is_numeric): &(Range<usize>, bool)| {
         let mut values = BTreeSet::new();
-        let is_varied = |row| {
-            values.insert(level(train.read([row]).row(0), column)) && values.len() >= MIN_VALUES
-        };
-        *is_numeric && (0..train.count().min(MAX_ROWS)).any(is_varied)
+        *is_numeric
+            && (0..train.count().min(MAX_ROWS)).any(|row| {
+                values.insert(level(train.read([row]).row(0), column)) && values.len() >= MIN_VALUES
+            })
     };
     let measured: Vec<Range<usize>> = ends.filter(is_measured).map(|(column, _)| column).collect();
     if measured.len() < 2 {
@@ -74,12 +74,10 @@ pub(crate) fn row_leak_warning(
     // With few inputs, wide gaps come by chance.
     let factor = 3 + 16 / measured.len() as u64;
     let examined = Examined::of(splits, features)?;
-    let copied = Some(examined.percent(distance, |sorted| has_gap(sorted, factor)))
-        .filter(|percent| *percent >= 40);
+    let copied = examined.percent(distance, |sorted| has_gap(sorted, factor));
+    let percent = if copied >= 40 { copied } else { examined.percent_in_islands(distance)? };
     let advice = "name related rows in a column `group`, or give train.csv and test.csv";
-    copied.or_else(|| examined.percent_in_islands(distance)).map(|percent| {
-        warning(percent, "rows", advice, "Name related rows in a column `group`", hints)
-    })
+    Some(warning(percent, "rows", advice, "Name related rows in a column `group`", hints))
 }
 
 /// Compares some test images with all training images of their classes. `thumbnail` gives that of a row.
@@ -91,8 +89,10 @@ pub(crate) fn image_leak_warning(
     let is_copied = |sorted: &[u64]| {
         sorted.first().is_some_and(|nearest| *nearest < UNRELATED / 50) || has_gap(sorted, 2)
     };
-    let test =
-        Some(&test[..test.len().min(MAX_EXAMINED)]).filter(|test| test.len() >= MIN_EXAMINED)?;
+    if test.len() < MIN_EXAMINED {
+        return None;
+    }
+    let test = &test[..test.len().min(MAX_EXAMINED)];
     let mut examined = BTreeMap::<Label, Vec<(Thumbnail, Vec<u64>)>>::new();
     for sample in test {
         examined.entry(sample.label).or_default().push((thumbnail(sample.row), Vec::new()));
@@ -142,8 +142,8 @@ impl<T> Examined<T> {
             labels.map(|(row, label)| (*label, features(split.read([row]).row(0)))).collect()
         };
         let most = MAX_ROWS.min(MAX_COMPARED / train.width().max(256));
-        Some(Self { train: first(train, most), test: first(test, MAX_EXAMINED) })
-            .filter(|examined| examined.test.len() >= MIN_EXAMINED)
+        let examined = Self { train: first(train, most), test: first(test, MAX_EXAMINED) };
+        (examined.test.len() >= MIN_EXAMINED).then_some(examined)
     }
 
     /// The share of the test samples that `is_copied` accepts, given the sorted distances to their class.

@@ -60,7 +60,9 @@ fn hold_out_by_rank<'a>(
         } else {
             hold_out_groups(groups, share)
         };
-        splits.iter_mut().zip(parts).for_each(|(split, part)| split.extend(part));
+        for (split, part) in splits.iter_mut().zip(parts) {
+            split.extend(part);
+        }
     }
     splits
 }

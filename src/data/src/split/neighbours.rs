@@ -47,7 +47,9 @@ fn projected(values: &[i16], signs: &[i32]) -> [i32; BITS] {
         all[at % BITS] += i32::from(*value) * sign;
     }
     hadamard(&mut all);
-    all.iter_mut().zip(second).for_each(|(value, sign)| *value *= sign);
+    for (value, sign) in all.iter_mut().zip(second) {
+        *value *= sign;
+    }
     hadamard(&mut all);
     all
 }
@@ -69,7 +71,9 @@ fn sketches(thumbnails: &[Thumbnail]) -> Vec<Sketch> {
     let mut sums = Vec::new();
     for upright in thumbnails.iter().filter_map(|thumbnail| thumbnail.views().next()) {
         sums.resize(upright.len(), 0);
-        sums.iter_mut().zip(upright).for_each(|(sum, value)| *sum += i64::from(*value));
+        for (sum, value) in sums.iter_mut().zip(upright) {
+            *sum += i64::from(*value);
+        }
     }
     let mean = Vec::from_iter(sums.iter().map(|sum| (sum / thumbnails.len() as i64) as i16));
     let mut random = vec![0; BITS + mean.len()];

@@ -82,14 +82,15 @@ impl Photos<'_> {
             remarks = self.join_copies(hints, &mut for_split, &mut for_folds);
         }
         let found = subjects::find(self.samples, self.names, self.columns, hints)?;
-        if let Some(subjects) = found.as_ref().filter(|subjects| subjects.are_used) {
+        let used = found.as_ref().filter(|subjects| subjects.are_used);
+        if let Some(subjects) = used {
             for_split.join_equal(subjects.keys.iter().map(Option::as_ref));
             for_folds.join_equal(subjects.keys.iter().map(Option::as_ref));
         }
         remarks.extend(found.as_ref().map(|subjects| subjects.remark(hints)));
         let for_split = for_split.roots();
         Ok(Groups {
-            identities: self.identities(&for_split, found.as_ref().filter(|found| found.are_used)),
+            identities: self.identities(&for_split, used),
             capacity: Capacity::beside(self.classes, Capacity::PHOTO_BYTES),
             for_split,
             for_folds: for_folds.roots(),
@@ -168,21 +169,27 @@ impl Photos<'_> {
                 .filter(|(image, root)| image.key != images[**root].key);
             let mixed: BTreeSet<usize> = unequal.map(|(_, root)| *root).collect();
             related += small.roots.iter().filter(|root| mixed.contains(root)).count();
-            let class = self.classes.get(usize::from(images[0].label));
-            let name = class.filter(|_| hints.expects_classes()).cloned().unwrap_or_default();
+            let name = match self.classes.get(usize::from(images[0].label)) {
+                Some(name) if hints.expects_classes() => name.clone(),
+                _ => String::new(),
+            };
             if large.divides_series {
                 with_one_series.push(name);
             } else if small.divides_series {
                 with_few_series.push(name);
             }
         }
-        let listed = |classes: &[String]| (!classes.is_empty()).then(|| listed_names(classes));
-        let remarks = [
-            (related > 0).then_some(Remark::Related(related)),
-            listed(&with_one_series).map(Remark::OneSeries),
-            listed(&with_few_series).map(Remark::FewSeries),
-        ];
-        remarks.into_iter().flatten().collect()
+        let mut remarks = Vec::new();
+        if related > 0 {
+            remarks.push(Remark::Related(related));
+        }
+        if !with_one_series.is_empty() {
+            remarks.push(Remark::OneSeries(listed_names(&with_one_series)));
+        }
+        if !with_few_series.is_empty() {
+            remarks.push(Remark::FewSeries(listed_names(&with_few_series)));
+        }
+        remarks
     }
 }
 
@@ -199,9 +206,10 @@ pub(crate) fn in_two_classes(
     let pairs = copies.map(|rows| (rows[0], rows[rows.len() - 1]));
     let pairs: Vec<_> = pairs.filter(|(one, other)| class(*one) != class(*other)).collect();
     let (one, other) = pairs.iter().min()?;
-    let (flaw, advice) = match hints.expects_classes() {
-        true => ("in two classes or more", "keep each in one class"),
-        false => ("with different targets", "keep one of each"),
+    let (flaw, advice) = if hints.expects_classes() {
+        ("in two classes or more", "keep each in one class")
+    } else {
+        ("with different targets", "keep one of each")
     };
     Some(format!(
         "{} {flaw}: {} is identical to {} ({advice})",

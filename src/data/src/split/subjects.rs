@@ -77,10 +77,9 @@ pub(super) fn find(
         {
             return Ok(used(all.swap_remove(at)));
         }
-        let is_likely = |subjects: &Subjects| {
+        return Ok(all.into_iter().find(|subjects| {
             subjects.divide(samples, if subjects.are_named { SOME } else { ENOUGH })
-        };
-        return Ok(all.into_iter().find(is_likely));
+        }));
     };
     all.retain(|subjects| folded(&subjects.source.to_string()) == folded(&asked.to_string()));
     match all
@@ -239,13 +238,13 @@ fn subject_in(name: &str) -> Option<String> {
 fn start_of_name(name: &str) -> Option<String> {
     let tokens = tokens(name);
     let numbered = tokens.iter().position(|token| token.contains(char::is_numeric)).unwrap_or(0);
-    let start = match numbered + 1 < tokens.len() {
-        true => tokens[..=numbered].join("_"),
-        false => name
-            .trim_end_matches(|letter: char| letter.is_numeric() || SEPARATORS.contains(&letter))
-            .to_owned(),
+    let start = if numbered + 1 < tokens.len() {
+        tokens[..=numbered].join("_")
+    } else {
+        name.trim_end_matches(|letter: char| letter.is_numeric() || SEPARATORS.contains(&letter))
+            .to_owned()
     };
-    Some(start).filter(|start| !start.is_empty())
+    (!start.is_empty()).then_some(start)
 }
 
 #[cfg(test)]

@@ -41,7 +41,9 @@ impl ArrivingRows {
     }
 
     pub(crate) fn prioritize(&self, samples: &[usize]) {
-        samples.iter().for_each(|sample| self.content.prioritize(self.range(*sample)));
+        for sample in samples {
+            self.content.prioritize(self.range(*sample));
+        }
     }
 
     /// A sample as the content has it, whatever its length.

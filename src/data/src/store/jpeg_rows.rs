@@ -109,13 +109,16 @@ impl JpegRows {
 
     pub(crate) fn read(&self, samples: &[usize]) -> Images {
         self.prioritize(samples);
-        let photo = |sample: &usize| {
-            photo_of_side(&self.file(*sample), self.frame.side()).unwrap_or_else(|| {
-                self.failure.get_or_init(|| "a photo is damaged".to_owned());
-                vec![0; self.width()]
-            })
-        };
-        Images { width: self.width(), pixels: Vec::from_iter(samples.iter().map(photo)).concat() }
+        let mut pixels = Vec::with_capacity(samples.len() * self.width());
+        for sample in samples {
+            pixels.extend(photo_of_side(&self.file(*sample), self.frame.side()).unwrap_or_else(
+                || {
+                    self.failure.get_or_init(|| "a photo is damaged".to_owned());
+                    vec![0; self.width()]
+                },
+            ));
+        }
+        Images { width: self.width(), pixels }
     }
 
     /// `None` while they arrive.

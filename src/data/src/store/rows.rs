@@ -113,7 +113,9 @@ impl StoredRows {
     /// Gives all these samples one row. Fails if the disk is full.
     pub fn put(&mut self, samples: &[usize], row: &[u8]) -> io::Result<()> {
         let place = self.store.append(row)?;
-        samples.iter().for_each(|sample| self.places[*sample] = place);
+        for sample in samples {
+            self.places[*sample] = place;
+        }
         Ok(())
     }
 
@@ -172,7 +174,9 @@ impl StoredRows {
                 continue;
             }
             self.read_into(place, record);
-            rest.chunks_exact_mut(record.len()).for_each(|plane| plane.copy_from_slice(record));
+            for plane in rest.chunks_exact_mut(record.len()) {
+                plane.copy_from_slice(record);
+            }
         }
         Images { width: self.width, pixels }
     }
@@ -240,13 +244,11 @@ impl StoredRows {
 
     /// All samples in memory, if they fit the cache. A part would gain little, because every epoch has another order.
     pub(crate) fn cached(&self) -> Option<&Images> {
-        let fits = || {
-            CACHED_BYTES.load(Ordering::Relaxed)
-                + self.bytes()
-                + size_of_val(&self.places[..]) as u64
-                <= cache_size()
-        };
-        self.fits_cache.get_or_init(fits).then(|| self.all())
+        let fits = self.fits_cache.get_or_init(|| {
+            let needed = self.bytes() + size_of_val(&self.places[..]) as u64;
+            CACHED_BYTES.load(Ordering::Relaxed) + needed <= cache_size()
+        });
+        fits.then(|| self.all())
     }
 
     pub(crate) fn is_cached(&self) -> bool {

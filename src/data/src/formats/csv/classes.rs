@@ -102,8 +102,9 @@ impl Classes {
     ) -> Result<Self, Refusal> {
         let mut texts: BTreeMap<&str, Option<f64>> = BTreeMap::new();
         for &row in rows {
-            let found = || plain_number(sheet, row, column);
-            texts.entry(sheet.cell(row, column)).or_insert_with(found);
+            texts
+                .entry(sheet.cell(row, column))
+                .or_insert_with(|| plain_number(sheet, row, column));
         }
         let error_at = |row, reason| Err(sheet.error_at(row, Some(column), reason).into());
         let quantity_at = |row, finding: &str| {
@@ -116,9 +117,12 @@ impl Classes {
         let are_numbers = texts.iter().all(|(text, number)| number.is_some() || is_missing(text));
         // A few sizes such as `0.5 l` are names; hundreds of prices are not.
         let is_varied = texts.len() > MANY_LABELS && texts.len() * 2 > samples;
-        let has_fraction =
-            |row: &&usize| sheet.number(**row, column).is_some_and(|number| number.fract() != 0.0);
-        if let Some(&row) = rows.iter().find(has_fraction).filter(|_| are_numbers || is_varied) {
+        let fraction = rows
+            .iter()
+            .find(|row| sheet.number(**row, column).is_some_and(|number| number.fract() != 0.0));
+        if let Some(&row) = fraction
+            && (are_numbers || is_varied)
+        {
             let text = shown(sheet.cell(row, column));
             return quantity_at(Some(row), &format!("{text} is a fraction"));
         }
@@ -161,10 +165,12 @@ impl Classes {
         }
         let labels: BTreeMap<_, _> =
             names.iter().map(|name| composed(name)).zip(0..=Label::MAX).collect();
-        let label = |(text, number): (&&str, &Option<f64>)| {
-            Some(((*text).to_owned(), *labels.get(&composed(&naming.name(text, *number)))?))
-        };
-        let of_texts = texts.iter().filter_map(label).collect();
+        let mut of_texts = BTreeMap::new();
+        for (text, number) in texts {
+            if let Some(label) = labels.get(&composed(&naming.name(text, number))) {
+                of_texts.insert(text.to_owned(), *label);
+            }
+        }
         Ok(Self { by_value: by_value(&names), names, naming, labels, of_texts })
     }
 
@@ -176,7 +182,9 @@ impl Classes {
         samples: &[Sample<'_>],
     ) -> Result<(), Refusal> {
         let mut counts = vec![0; self.names.len()];
-        samples.iter().for_each(|sample| counts[usize::from(sample.label)] += 1);
+        for sample in samples {
+            counts[usize::from(sample.label)] += 1;
+        }
         let labels = self.names.iter().cloned().zip(counts);
         let labels = labels.filter(|(name, _)| !is_missing(name)).collect();
         match quantity_refusal(&sheet.names()[column], &labels) {
@@ -204,16 +212,15 @@ impl Classes {
         let text = sheet.cell(row, column);
         // Another table may have another decimal mark.
         let is_certain = !self.naming.are_numbers || !text.contains(['.', ',']);
-        if let Some(label) = self.of_texts.get(text).filter(|_| is_certain) {
+        if is_certain && let Some(label) = self.of_texts.get(text) {
             return Ok(*label);
         }
         let name = self.naming.name(text, plain_number(sheet, row, column));
         let name = self.naming.among(&self.by_value, name);
-        let unknown = || {
+        self.labels.get(&composed(&name)).copied().ok_or_else(|| {
             let reason = format!("the class `{}` is not in train.csv", shown(text));
             sheet.error_at(Some(row), Some(column), reason)
-        };
-        self.labels.get(&composed(&name)).copied().ok_or_else(unknown)
+        })
     }
 }
 
@@ -234,7 +241,7 @@ impl Naming {
 
     /// Numbers are named by their value and their leading zeros.
     fn name(&self, text: &str, number: Option<f64>) -> String {
-        let Some(number) = number.filter(|_| self.are_numbers) else { return text.to_owned() };
+        let (Some(number), true) = (number, self.are_numbers) else { return text.to_owned() };
         let digits = Numeral::of(text).map_or("", |numeral| numeral.digits);
         let is_code = self.keeps_zeros && digits.starts_with('0');
         let width = digits.bytes().take_while(|byte| is_code && byte.is_ascii_digit()).count();
@@ -248,8 +255,14 @@ impl Naming {
     /// The name itself, or else the only one of `classes` that has its value. Spreadsheets drop leading zeros,
     /// and so did the models up to version 0.2.0.
     fn among(&self, classes: &ByValue, name: String) -> String {
-        let value = name.parse().ok().filter(|_| self.are_numbers && self.keeps_zeros);
-        value.and_then(|value| classes.get(&value)?.clone()).unwrap_or(name)
+        if self.are_numbers
+            && self.keeps_zeros
+            && let Ok(value) = name.parse()
+            && let Some(Some(class)) = classes.get(&value)
+        {
+            return class.clone();
+        }
+        name
     }
 }
 
@@ -263,5 +276,5 @@ fn multilabel_advice(names: &[String]) -> &'static str {
 fn plain_number(sheet: &Sheet, row: usize, column: usize) -> Option<f64> {
     let cell = sheet.cell(row, column);
     let is_plain = Numeral::of(cell)?.unit.is_empty() && !cell.ends_with(['-', ')', '\'']);
-    sheet.number(row, column).filter(|_| is_plain)
+    if is_plain { sheet.number(row, column) } else { None }
 }

@@ -50,7 +50,9 @@ impl<'a> DividedRows<'a> {
         );
         let by_row = &mut rows.identities.by_row;
         let grouped = similar_texts::join_similar(by_row, &sketches);
-        remarks.extend(grouped.filter(|_| !job.tables.has_own_split()));
+        if !job.tables.has_own_split() {
+            remarks.extend(grouped);
+        }
         let with_similar = (!sketches.is_empty())
             .then(|| Vec::from_iter(by_row.iter().map(|identity| identity.group as usize)));
         let groups = with_similar.as_ref().unwrap_or(&ranked_groups);

@@ -5,6 +5,7 @@ use std::{cmp::Reverse, collections::HashMap};
 use super::{
     inputs::spelling::{Scale, date_order},
     sheet::Sheet,
+    vocabulary::count_filled,
 };
 use crate::{
     column::{Column, dates::DatePart},
@@ -89,13 +90,16 @@ impl<'a> Encoder<'a> {
             for inputs in Column::grouped(source) {
                 let name = inputs[0].name.trim_end();
                 // A table may also give the parts of a date themselves.
-                let date = Column::date_part(inputs).filter(|_| sheet.find(name).is_none());
+                let date =
+                    if sheet.find(name).is_none() { Column::date_part(inputs) } else { None };
                 let name = date.map_or(name, |(column, _)| column);
                 let column = if is_in_order { at } else { sheet.column(name)? };
                 let kind = match (date, &inputs[0].text) {
                     (Some(date @ (_, part)), _) => {
-                        let find_order = || date_order(sheet, column, date, hints);
-                        let order = known_order.map_or_else(find_order, Ok)?;
+                        let order = match known_order {
+                            Some(order) => order,
+                            None => date_order(sheet, column, date, hints)?,
+                        };
                         known_order = Some(order);
                         Kind::Date(part.in_order(order))
                     }
@@ -250,8 +254,7 @@ fn clipped(inputs: &[Column], numbers: impl Iterator<Item = f64>) -> LostValues 
 }
 
 fn unknown_categories<'a>(inputs: &[Column], cells: impl Iterator<Item = &'a str>) -> LostValues {
-    let mut counts = HashMap::<&str, usize>::new();
-    cells.filter(|cell| !cell.is_empty()).for_each(|cell| *counts.entry(cell).or_default() += 1);
+    let counts = count_filled(cells);
     let mut texts: Vec<&str> = counts.keys().copied().collect();
     texts.sort_by_cached_key(|text| (Reverse(counts[text]), *text));
     let texts: Vec<String> =

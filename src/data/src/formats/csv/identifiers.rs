@@ -63,8 +63,7 @@ pub(super) fn is_row_id(sheet: &Sheet, column: usize) -> bool {
 
 /// Whether the numbers of a column stand for rows or things, and measure nothing.
 pub(super) fn is_identifier(sheet: &Sheet, column: usize) -> bool {
-    let is_whole = |row| sheet.number(row, column).is_none_or(|number| number.fract() == 0.0);
-    is_row_id(sheet, column) || is_id(&sheet.names()[column]) && (0..sheet.rows()).all(is_whole)
+    is_row_id(sheet, column) || is_id(&sheet.names()[column]) && sheet.has_whole_numbers(column)
 }
 
 /// What keeps rows together.
@@ -92,15 +91,14 @@ impl Grouping {
             Some(named) => Some(sheet.column(&named.to_string())?),
         };
         let is_used = column.is_some() && hints.group_by != Some(GroupBy::None);
-        let name = |column: usize| shown(&sheet.names()[column]);
-        let is_likely = |(_, column): &&(usize, usize)| is_subject(&sheet.names()[*column]);
-        let remark = match (column, candidates.iter().find(is_likely)) {
+        let likely = candidates.iter().find(|(_, column)| is_subject(&sheet.names()[*column]));
+        let remark = match (column, likely) {
             (Some(column), _) if is_used => Some(Remark::Other(format!(
                 "rows with the same `{}` are held out as a group",
-                name(column)
+                shown(&sheet.names()[column])
             ))),
             (None, Some((_, column))) if hints.group_by.is_none() => {
-                let name = name(*column);
+                let name = shown(&sheet.names()[*column]);
                 let plain = format!(
                     "if rows with the same `{name}` are of one patient or subject, the {} is too high",
                     hints.score_name()
@@ -116,10 +114,13 @@ impl Grouping {
     }
 }
 
+fn has_digit(cell: &str) -> bool {
+    cell.contains(|letter: char| letter.is_ascii_digit())
+}
+
 /// The number of groups that a column names, if it does.
 fn groups(sheet: &Sheet, column: usize, label: usize) -> Option<usize> {
     let name = &sheet.names()[column];
-    let has_digit = |cell: &str| cell.contains(|letter: char| letter.is_ascii_digit());
     let are_codes =
         sheet.cells(column).all(|cell| cell.starts_with(char::is_alphabetic) && has_digit(cell));
     if !is_id(name) && !is_subject(name) && !are_codes {
@@ -134,9 +135,10 @@ fn groups(sheet: &Sheet, column: usize, label: usize) -> Option<usize> {
     let is_numbered = sheet.cells(column).any(has_digit);
     let changes =
         sheet.cells(column).zip(sheet.cells(column).skip(1)).filter(|(a, b)| a != b).count();
-    let names_groups = match is_subject(name) || name.eq_ignore_ascii_case("id") {
-        true => settles_label || is_numbered,
-        false => settles_label && (is_id(name) || changes < count),
+    let names_groups = if is_subject(name) || name.eq_ignore_ascii_case("id") {
+        settles_label || is_numbered
+    } else {
+        settles_label && (is_id(name) || changes < count)
     };
     names_groups.then_some(count)
 }

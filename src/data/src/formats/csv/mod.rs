@@ -192,8 +192,9 @@ fn into_set(
         remarks.extend(grouping.remark);
         remarks.push(if form.is_some() { Remark::HeldOutSamples } else { Remark::HeldOutRows });
     }
-    remarks
-        .extend(split::row_leak_warning(&splits, &inputs, hints).filter(|_| reading.share() > 0.0));
+    if reading.share() > 0.0 {
+        remarks.extend(split::row_leak_warning(&splits, &inputs, hints));
+    }
     let file = test.as_ref().unwrap_or(first).sheet.file().to_owned();
     let data = Data::of_table("csv", inputs, learnt.manifest_names(), learnt.names().len(), splits)
         .with_remarks(remarks)
@@ -202,7 +203,9 @@ fn into_set(
         .with_texts(texts)
         .with_row_fingerprints(fingerprints)
         .with_test_rows(TestRows { file, lines: test_lines });
-    form.iter().for_each(|form| form.record(&mut details));
+    if let Some(form) = form {
+        form.record(&mut details);
+    }
     let has_one_column = !matches!(form, Some(TargetForm::Flags(_)));
     let label = has_one_column.then(|| first.sheet.names()[first.column].clone());
     let mut conventions = Conventions { label, ..Conventions::default() };
@@ -264,7 +267,7 @@ impl Job<'_> {
 
     /// The column whose groups are held out whole.
     fn subject(self) -> Option<usize> {
-        self.grouping.column.filter(|_| self.grouping.is_used)
+        if self.grouping.is_used { self.grouping.column } else { None }
     }
 
     /// `None` if the tables have classes.
@@ -302,7 +305,9 @@ impl Job<'_> {
         samples: &[Sample<'_>],
         remarks: &mut Vec<Remark>,
     ) -> Result<(), Refusal> {
-        if let Some(classes) = learnt.classes().filter(|_| self.hints.refuses_quantities()) {
+        if self.hints.refuses_quantities()
+            && let Some(classes) = learnt.classes()
+        {
             classes.check_not_quantity(
                 &self.tables.first.sheet,
                 self.tables.first.column,
@@ -388,10 +393,12 @@ pub fn column_names(file: &Path) -> Result<Vec<String>, DataError> {
 /// If the file is not a table.
 pub fn first_rows(file: &Path, count: usize) -> Result<Vec<Vec<String>>, DataError> {
     let sheet = files::main_sheet(file)?;
-    let row = |row| {
-        (0..sheet.names().len()).map(|at| Texts::start_of(sheet.cell(row, at)).to_owned()).collect()
-    };
-    Ok((0..sheet.rows().min(count)).map(row).collect())
+    let mut rows = Vec::new();
+    for row in 0..sheet.rows().min(count) {
+        let cells = (0..sheet.names().len()).map(|column| sheet.cell(row, column));
+        rows.push(cells.map(|cell| Texts::start_of(cell).to_owned()).collect());
+    }
+    Ok(rows)
 }
 
 /// Encodes both splits, and adds remarks on bad cells and short rows.

@@ -65,9 +65,10 @@ pub struct PredictionRecord {
 }
 
 fn error_of(omission: Omission) -> String {
-    match omission.reason == Reason::Unreadable {
-        true => "it cannot be read as text; check its content and its permissions".to_owned(),
-        false => format!("it is a row {}", omission.reason.in_words()),
+    if omission.reason == Reason::Unreadable {
+        "it cannot be read as text; check its content and its permissions".to_owned()
+    } else {
+        format!("it is a row {}", omission.reason.in_words())
     }
 }
 
@@ -256,7 +257,8 @@ impl PredictionBlock<'_> {
     pub fn records(&self) -> impl Iterator<Item = PredictionRecord> {
         let mut samples = 0..;
         self.records.iter().map(move |record| {
-            let name = self.sheet.record(*record).next().filter(|_| self.sheet.has_documents());
+            let name =
+                if self.sheet.has_documents() { self.sheet.record(*record).next() } else { None };
             PredictionRecord {
                 line: record.map_or_else(|omission| omission.line, |row| self.sheet.line(row)),
                 document: name.map(|name| self.sheet.file().join(name)),

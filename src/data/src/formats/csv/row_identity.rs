@@ -96,7 +96,9 @@ impl<'a> RowIdentities<'a> {
             self.identities.scheme.fingerprints = digest;
             self.of_fingerprints = columns.clone();
             let rows = self.identities.by_row.iter_mut().zip(fingerprints);
-            rows.for_each(|(identity, fingerprint)| identity.fingerprint = fingerprint);
+            for (identity, fingerprint) in rows {
+                identity.fingerprint = fingerprint;
+            }
         }
     }
 
@@ -111,7 +113,9 @@ impl<'a> RowIdentities<'a> {
         let mut all = identities(block, self.fingerprints_in(block, &self.of_positions), subject);
         if self.of_fingerprints != self.of_positions {
             let rows = all.iter_mut().zip(self.fingerprints_in(block, &self.of_fingerprints));
-            rows.for_each(|(identity, fingerprint)| identity.fingerprint = fingerprint);
+            for (identity, fingerprint) in rows {
+                identity.fingerprint = fingerprint;
+            }
         }
         all
     }
@@ -134,17 +138,22 @@ fn identities(
     fingerprints: Vec<Fingerprint>,
     subject: Option<usize>,
 ) -> Vec<Identity> {
-    let identity = |(row, fingerprint)| {
-        let name = subject.filter(|_| row < sheet.rows()).map(|column| sheet.text(row, column));
-        Identity::new(fingerprint, name.filter(|name| !name.is_empty()))
-    };
-    fingerprints.into_iter().enumerate().map(identity).collect()
+    let mut all = Vec::with_capacity(fingerprints.len());
+    for (row, fingerprint) in fingerprints.into_iter().enumerate() {
+        let name = match subject {
+            Some(column) if row < sheet.rows() => sheet.text(row, column),
+            _ => "",
+        };
+        all.push(Identity::new(fingerprint, (!name.is_empty()).then_some(name)));
+    }
+    all
 }
 
 fn fingerprints(sheet: &Sheet, columns: &[usize]) -> Vec<Fingerprint> {
     let of_batch = |batch: usize| -> Vec<Fingerprint> {
         let mut bytes = Vec::new();
-        let of_row = |row| {
+        let mut all = Vec::with_capacity(BATCH);
+        for row in (batch * BATCH..sheet.rows()).take(BATCH) {
             bytes.clear();
             for &column in columns {
                 match sheet.number(row, column) {
@@ -153,9 +162,9 @@ fn fingerprints(sheet: &Sheet, columns: &[usize]) -> Vec<Fingerprint> {
                 }
                 bytes.push(b'\n');
             }
-            fingerprint(blake3::hash(&bytes).as_bytes())
-        };
-        (batch * BATCH..sheet.rows()).take(BATCH).map(of_row).collect()
+            all.push(fingerprint(blake3::hash(&bytes).as_bytes()));
+        }
+        all
     };
     let cells = sheet.rows() * columns.len();
     threads::map(sheet.rows().div_ceil(BATCH), cells, of_batch, &mut |_| {}).concat()

@@ -192,13 +192,17 @@ impl LabelledRows {
         if let Some(column) = column {
             let mut first = BTreeMap::new();
             for (row, group) in groups.iter_mut().enumerate() {
-                let text = Some(self.sheet.text(row, column)).filter(|text| !text.is_empty());
-                *group = text.map_or(row, |text| *first.entry(text).or_insert(row));
+                let text = self.sheet.text(row, column);
+                if !text.is_empty() {
+                    *group = *first.entry(text).or_insert(row);
+                }
             }
         } else {
             for copies in self.hashes.chunk_by(|(one, _), (other, _)| one == other) {
                 let (_, first) = copies[0];
-                copies.iter().for_each(|(_, row)| groups[*row] = first);
+                for (_, row) in copies {
+                    groups[*row] = first;
+                }
             }
         }
         groups
@@ -227,7 +231,8 @@ fn hashes(
     let columns = Vec::from_iter((0..sheet.names().len()).filter(is_hashed));
     let of_batch = |batch: usize| -> Vec<(Hash, usize)> {
         let mut bytes = Vec::new();
-        let hash = |&row: &usize| {
+        let mut hashes = Vec::with_capacity(batches[batch].len());
+        for &row in batches[batch] {
             bytes.clear();
             for &column in &columns {
                 let cell = sheet.cell(row, column);
@@ -240,9 +245,9 @@ fn hashes(
                 let of_target = blake3::hash(target.to_cell().as_bytes());
                 hash[INPUT_BYTES..].copy_from_slice(&of_target.as_bytes()[INPUT_BYTES..]);
             }
-            (hash, row)
-        };
-        batches[batch].iter().map(hash).collect()
+            hashes.push((hash, row));
+        }
+        hashes
     };
     let mut all =
         threads::map(batches.len(), rows.len() * columns.len(), of_batch, &mut |_| {}).concat();

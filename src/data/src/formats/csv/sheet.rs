@@ -81,11 +81,15 @@ impl Sheet {
 
     /// Rows for a model with these `inputs`.
     pub(super) fn for_inputs(file: &Path, parsed: Parsed, inputs: &[Column]) -> Self {
-        let size = |input: &Column| {
-            (input.name.trim_end().to_owned(), input.mean.abs().max(input.deviation))
-        };
-        let fields = Column::fields(inputs).map(|(input, _)| input);
-        let sizes = fields.filter(|input| input.text.is_none()).map(size).collect();
+        let mut sizes = Vec::new();
+        for (input, _) in Column::fields(inputs) {
+            if input.text.is_none() {
+                sizes.push((
+                    input.name.trim_end().to_owned(),
+                    input.mean.abs().max(input.deviation),
+                ));
+            }
+        }
         Self { sizes, ..Self::named(file, parsed) }
     }
 
@@ -157,10 +161,11 @@ impl Sheet {
             .peekable();
         let mut rows = 0..samples.len();
         std::iter::from_fn(move || {
-            let is_next = |omission: &Omission| {
-                samples.get(rows.start).is_none_or(|next| omission.row <= *next)
-            };
-            omitted.next_if(is_next).map(Err).or_else(|| rows.next().map(Ok))
+            let next_row = samples.get(rows.start);
+            match omitted.next_if(|omission| next_row.is_none_or(|next| omission.row <= *next)) {
+                Some(omission) => Some(Err(omission)),
+                None => rows.next().map(Ok),
+            }
         })
     }
 
@@ -196,8 +201,10 @@ impl Sheet {
         mut each: impl FnMut(&Self) -> Result<(), E>,
     ) -> Result<(), E> {
         let Some(long) = &self.long else { return each(self) };
-        long.each_block(|block| {
-            let block = self.one_hot.iter().fold(block, Parsed::with_one_hot);
+        long.each_block(|mut block| {
+            if let Some(one_hot) = &self.one_hot {
+                block = block.with_one_hot(one_hot);
+            }
             each(&self.with_rows(block, 0..self.names.len()))
         })
     }
@@ -205,7 +212,9 @@ impl Sheet {
     /// A sheet of one of its columns, with these lines and cells.
     pub(super) fn with_cells(&self, column: usize, cells: &[(usize, String)]) -> Self {
         let mut records = Records::default();
-        cells.iter().for_each(|(line, cell)| records.push_row(*line, [cell.as_str()].into_iter()));
+        for (line, cell) in cells {
+            records.push_row(*line, [cell.as_str()].into_iter());
+        }
         self.with_rows(Parsed::of_rows(Vec::new(), records, b','), column..column + 1)
     }
 
@@ -258,7 +267,8 @@ impl Sheet {
 
     /// The header as it is written, if there is one.
     pub(crate) fn header(&self) -> Option<&[String]> {
-        Some(&self.parsed.header[..]).filter(|cells| cells.iter().any(|cell| !cell.is_empty()))
+        let cells = &self.parsed.header[..];
+        cells.iter().any(|cell| !cell.is_empty()).then_some(cells)
     }
 
     pub(super) fn separator(&self) -> Option<u8> {
@@ -267,8 +277,11 @@ impl Sheet {
 
     /// Remarks on its encoding and on skipped rows.
     pub(crate) fn layout_remarks(&self) -> Vec<String> {
-        let left_out = self.left_out().remarks().filter(|_| !self.has_documents);
-        self.parsed.remarks.iter().cloned().chain(left_out).collect()
+        let mut remarks = self.parsed.remarks.clone();
+        if !self.has_documents {
+            remarks.extend(self.left_out().remarks());
+        }
+        remarks
     }
 
     /// Remarks on guesses and skipped rows.
@@ -308,13 +321,20 @@ impl Sheet {
 
     /// The text of an input's cell; empty if the value is missing.
     pub(super) fn text(&self, row: usize, column: usize) -> &str {
-        Some(self.cell(row, column)).filter(|cell| !is_missing(cell)).unwrap_or_default()
+        let cell = self.cell(row, column);
+        if is_missing(cell) { "" } else { cell }
     }
 
     /// A look-up; fastest down a column, in the order of the rows.
     #[inline]
     pub(super) fn number(&self, row: usize, column: usize) -> Option<f64> {
         self.read_numbers(&mut |_, _| {})[column].at(row, || self.cell(row, column))
+    }
+
+    /// Whether no number in a column is a fraction.
+    pub(super) fn has_whole_numbers(&self, column: usize) -> bool {
+        (0..self.rows())
+            .all(|row| self.number(row, column).is_none_or(|number| number.fract() == 0.0))
     }
 
     /// The number in any text, read as the cells of a column are.
@@ -346,9 +366,11 @@ impl Sheet {
         column: Option<usize>,
         reason: String,
     ) -> DataError {
-        let line = row.map(|row| format!(", line {}", self.line(row)));
-        let column = column.map(|column| format!(", column `{}`", shown(&self.names[column])));
-        let place = [line, column].into_iter().flatten().filter(|_| !self.has_documents).collect();
+        let mut place = String::new();
+        if !self.has_documents {
+            place.extend(row.map(|row| format!(", line {}", self.line(row))));
+            place.extend(column.map(|column| format!(", column `{}`", shown(&self.names[column]))));
+        }
         DataError::Table { file: self.file.clone(), place, reason }
     }
 

@@ -14,11 +14,11 @@ const SEPARATORS: [char; 5] = [',', ';', '\t', '\n', '\r'];
 
 fn is_amount(cell: &str) -> bool {
     let digits = cell.strip_prefix(['-', '+']).unwrap_or(cell);
-    let is_digit = |sign: char| sign.is_ascii_digit() || ".,% ".contains(sign);
     let has_plain_unit =
         Numeral::of(cell).is_some_and(|numeral| !numeral.unit.contains(['+', '-']));
     let may_run = cell.contains(['=', '@', '(', '|', '!', '&', '*', '"', '\t', '\n', '\r']);
-    digits.chars().all(is_digit) || Numeral::is_number(cell) && has_plain_unit && !may_run
+    digits.chars().all(|sign| sign.is_ascii_digit() || ".,% ".contains(sign))
+        || Numeral::is_number(cell) && has_plain_unit && !may_run
 }
 
 /// A table that is being written.
@@ -107,7 +107,9 @@ impl Spreadsheet {
 
     /// Appends a row.
     pub fn row(&mut self, cells: impl IntoIterator<Item = impl AsRef<str>>) {
-        cells.into_iter().for_each(|cell| self.0.write_field(cell.as_ref()).expect(IN_MEMORY));
+        for cell in cells {
+            self.0.write_field(cell.as_ref()).expect(IN_MEMORY);
+        }
         self.0.write_record(None::<&[u8]>).expect(IN_MEMORY);
     }
 

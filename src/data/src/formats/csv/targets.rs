@@ -121,7 +121,7 @@ fn check_numbers(sheet: &Sheet, column: usize) -> Result<(), DataError> {
         .filter(|row| sheet.number(*row, column).is_some())
         .partition(|row| sheet.cell(*row, column).ends_with(['k', 'K', 'M']));
     let is_mixed = plain.iter().any(|row| sheet.number(*row, column) != Some(0.0));
-    if let Some(row) = shortened.first().filter(|_| is_mixed) {
+    if is_mixed && let Some(row) = shortened.first() {
         let cell = shown(sheet.cell(*row, column));
         let reason =
             format!("only some numbers are written like `{cell:.40}`; write all in one unit");
@@ -129,7 +129,7 @@ fn check_numbers(sheet: &Sheet, column: usize) -> Result<(), DataError> {
     }
     let mut others = filled.clone().filter(|row| sheet.number(*row, column).is_none());
     let are_most = others.clone().count() * 2 > filled.count();
-    let Some(row) = others.next().filter(|_| are_most) else { return Ok(()) };
+    let (Some(row), true) = (others.next(), are_most) else { return Ok(()) };
     let reason = format!(
         "regression needs numbers, but most cells are like `{:.40}`; choose a column of numbers (--target COLUMN)",
         shown(sheet.cell(row, column))

@@ -1,6 +1,6 @@
 //! Words that have a usual meaning in tables, and how names are compared.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use crate::text::{folded, has_word};
 
@@ -75,9 +75,20 @@ pub(super) fn is_unit(cell: &str) -> bool {
         || has_word(UNITS, &cell.to_lowercase())
 }
 
+/// How often each cell occurs that is not empty.
+pub(super) fn count_filled<'a>(cells: impl Iterator<Item = &'a str>) -> HashMap<&'a str, usize> {
+    let mut counts = HashMap::new();
+    for cell in cells.filter(|cell| !cell.is_empty()) {
+        *counts.entry(cell).or_default() += 1;
+    }
+    counts
+}
+
 /// The most frequent item and its count; the greatest of equally frequent ones.
 pub(super) fn most_frequent<T: Ord>(items: impl Iterator<Item = T>) -> Option<(T, usize)> {
     let mut counts = BTreeMap::new();
-    items.for_each(|item| *counts.entry(item).or_insert(0) += 1);
+    for item in items {
+        *counts.entry(item).or_insert(0) += 1;
+    }
     counts.into_iter().max_by_key(|(_, count)| *count)
 }

@@ -73,9 +73,12 @@ impl Shards {
     pub(crate) fn find(path: &Path) -> Option<Self> {
         let mut all = Self { root: path.to_owned(), files: Vec::new(), unused: Vec::new() };
         if !path.is_dir() {
-            all.files.push(is_parquet_file(path).then(|| path.to_owned())?);
-            return Some(all)
-                .filter(|_| !open(path).is_ok_and(|file| file.photo_column().is_none()));
+            if !is_parquet_file(path) || open(path).is_ok_and(|file| file.photo_column().is_none())
+            {
+                return None;
+            }
+            all.files.push(path.to_owned());
+            return Some(all);
         }
         let is_parquet = |name: &[u8]| ending(name, &["parquet"]).is_some();
         let (first, _) = all_files(&FileTree::preview(path).ok()?, Behaviour::default()).ok()?;
@@ -273,9 +276,10 @@ impl List {
             self.rows += 1;
             let name = format!("row{:07}", self.rows);
             let cells = Vec::from_iter(cells.iter().enumerate().map(|(column, cell)| {
-                match Some(column) == parquet.photo_column() {
-                    true => name.clone(),
-                    false => cell.chars().take(max_cell).collect(),
+                if Some(column) == parquet.photo_column() {
+                    name.clone()
+                } else {
+                    cell.chars().take(max_cell).collect()
                 }
             }));
             self.bytes += cells.iter().map(|cell| cell.len() + 1).sum::<usize>();

@@ -86,7 +86,9 @@ impl UnusedFiles {
 
     /// Makes the count add up to so many unused files. Those without a reason so far lie where nobody has looked.
     pub(super) fn settle(&mut self, unused: usize) {
-        (self.total()..unused).for_each(|_| self.count("in other folders"));
+        for _ in self.total()..unused {
+            self.count("in other folders");
+        }
     }
 
     /// On the files and the folders.

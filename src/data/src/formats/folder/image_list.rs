@@ -55,8 +55,12 @@ impl ImageList {
 
     /// Passes on the images, always in the same order. Fails if an archive is damaged.
     pub fn read(&self, each: &mut OnListed<'_>) -> Result<(), DataError> {
-        let goes_on = self.shards.iter().all(|shards| shards.visit(each));
-        let Some(tree) = self.tree.as_ref().filter(|_| goes_on) else { return Ok(()) };
+        if let Some(shards) = &self.shards
+            && !shards.visit(each)
+        {
+            return Ok(());
+        }
+        let Some(tree) = &self.tree else { return Ok(()) };
         let locations = Vec::from_iter(self.images.iter().map(|image| &image.location));
         tree.read(&locations, &mut |at, bytes| {
             each(tree.path().join(path_from_bytes(&self.images[at].name)), bytes)

@@ -72,10 +72,12 @@ pub(super) fn list(
     let max_bytes = tree.max_bytes();
     drop(tree);
     let train_count = train.len();
-    let apart = |ListedFile { class, name, location }: ListedFile| {
-        (ListedFile { class, name, location: () }, location)
-    };
-    let (images, addresses): (Vec<_>, _) = train.into_iter().chain(test).map(apart).unzip();
+    let count = train_count + test.len();
+    let (mut images, mut addresses) = (Vec::with_capacity(count), Vec::with_capacity(count));
+    for ListedFile { class, name, location } in train.into_iter().chain(test) {
+        images.push(ListedFile { class, name, location: () });
+        addresses.push(location);
+    }
     let (names, targets) = match &set.target {
         Some(target) => {
             let refused =
@@ -122,9 +124,13 @@ fn strata(images: &[ListedFile<()>], cells: usize) -> Vec<usize> {
     /// The copies of one photo can be this many.
     const MAX_RARE: usize = 20;
     let mut sizes = vec![0; cells];
-    images.iter().for_each(|image| sizes[image.class] += 1);
-    let is_rare = |cell: usize| sizes[cell] <= MAX_RARE;
-    images.iter().map(|image| if is_rare(image.class) { cells } else { image.class }).collect()
+    for image in images {
+        sizes[image.class] += 1;
+    }
+    images
+        .iter()
+        .map(|image| if sizes[image.class] <= MAX_RARE { cells } else { image.class })
+        .collect()
 }
 
 /// Without classes, all images have the label 0.
@@ -177,22 +183,23 @@ pub(super) fn load(
     let path = |row: usize| path_of(&set, usize::from(row >= train_count), &images[row]);
     remarks.extend(others(in_two_classes(&hashes, |row| images[row].class, path, hints)));
     remarks.extend(others(unusable(&root, &findings, path, lacks_class || !is_usable)?));
-    let dims = dims
-        .filter(|_| is_usable)
-        .ok_or_else(|| DataError::Layout { set: root, reason: TOO_FEW.to_owned() })?;
+    let (Some(dims), true) = (dims, is_usable) else {
+        return Err(DataError::Layout { set: root, reason: TOO_FEW.to_owned() });
+    };
     if form.is_none() {
         remarks.extend(class_remarks(&names));
-        remarks.extend(others(quantity_remark(&names).filter(|_| hints.refuses_quantities())));
+        if hints.refuses_quantities() {
+            remarks.extend(others(quantity_remark(&names)));
+        }
     }
     remarks.extend(findings.remarks(path).chain(heic_remark(&findings)));
     if !has_test_split && !splits.iter().any(Vec::is_empty) {
         remarks.push(if form.is_some() { Remark::HeldOutSamples } else { Remark::HeldOutImages });
     }
     let splits = splits.map(interleave);
-    remarks.extend(
-        split::image_leak_warning(&splits, photos.thumbnail, hints)
-            .filter(|_| reading.share() > 0.0),
-    );
+    if reading.share() > 0.0 {
+        remarks.extend(split::image_leak_warning(&splits, photos.thumbnail, hints));
+    }
     let rows: Vec<usize> = splits.iter().flatten().map(|sample| sample.row).collect();
     let groups = groups::of_samples(&splits, &groups);
     let pixels = StoredRows::from_places(
@@ -224,7 +231,9 @@ fn conventions(
     conventions.label.clone_from(&hints.label);
     conventions.edit(|details| {
         details.record_choices(hints);
-        form.iter().for_each(|form| form.record(details));
+        if let Some(form) = form {
+            form.record(details);
+        }
         details.split = record;
     });
     conventions
@@ -285,8 +294,9 @@ fn divide<'a>(
     let splits = division.splits;
     let is_tested = reading.share() > 0.0;
     if first_test.is_some() {
-        let subjects = groups.subjects.filter(|_| is_tested);
-        remarks.extend(subjects.and_then(|subjects| subjects.overlap_warning(&splits, hints)));
+        if is_tested && let Some(subjects) = &groups.subjects {
+            remarks.extend(subjects.overlap_warning(&splits, hints));
+        }
     } else if division.is_too_small
         && splits[0].len() > if hints.expects_classes() { photos.classes.len() } else { 1 }
         && groups.subjects.is_some_and(|subjects| subjects.are_used)

@@ -96,7 +96,9 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
     let layout = layout::find(tree, test_only, hints, &mut walk.seen.has_fault)?;
     walk.is_nested = layout.is_nested();
     let Layout { splits: [train, test], prefixes, others, mut remarks } = layout;
-    others.iter().for_each(|entry| walk.leave_out(&entry.name, entry.kind));
+    for entry in &others {
+        walk.leave_out(&entry.name, entry.kind);
+    }
     let first = usize::from(train.is_none());
     let has_test = test.is_some();
     walk.seen.is_in_split = matches!(prefixes[first].as_str(), "train/" | "test/");
@@ -259,7 +261,9 @@ impl<'a> Walk<'a> {
                 .flat_map(|members| members.extract_if(.., lacks_labels))
                 .map(|member| member.entry.name),
         );
-        found.iter().for_each(|name| self.leave_out(name, Kind::Folder));
+        for name in &found {
+            self.leave_out(name, Kind::Folder);
+        }
         let name = shown_bytes(found.iter().find(|name| *name != UNSURE_FOLDER.as_bytes())?);
         Some(Remark::NewerLayout(format!(
             "{name}/ is taken for samples without a label (--labels folders makes it a class)"
@@ -321,7 +325,9 @@ impl<'a> Walk<'a> {
         let is_class =
             |Member { entry, .. }: &Member| entry.kind == Kind::Folder && !is_ignored(&entry.name);
         let (folders, strays): (Vec<_>, Vec<_>) = members.into_iter().partition(is_class);
-        strays.iter().for_each(|Member { entry, .. }| self.leave_out(&entry.name, entry.kind));
+        for Member { entry, .. } in &strays {
+            self.leave_out(&entry.name, entry.kind);
+        }
         for parts in folders.chunk_by(|a, b| a.entry.name == b.entry.name) {
             let name = &parts[0].entry.name;
             let path = format!("{prefix}{}", shown_bytes(name));
@@ -365,9 +371,10 @@ impl<'a> Walk<'a> {
 
     fn note_unreadable(&mut self, mut folder: ListedFile, images: &mut Vec<ListedFile>) {
         folder.name.pop_if(|byte| *byte == b'/');
-        match self.keeps_unreadable {
-            true => images.push(folder),
-            false => self.left.name_folder("folders that cannot be read", &folder.name),
+        if self.keeps_unreadable {
+            images.push(folder)
+        } else {
+            self.left.name_folder("folders that cannot be read", &folder.name)
         }
     }
 

@@ -34,14 +34,16 @@ pub(crate) fn open(file: &Path, reading: &Reading) -> Result<Data, DataError> {
     expect_type(file, &[file_type::ZIP])?;
     let refused = |reason| DataError::Npz { file: file.to_owned(), reason };
     let (input, length) = open_file(file)?;
-    let mut archive =
-        zip_archive::open(input).map_err(|error| match limits::is_exceeded(&error) {
-            true => unreadable(file)(error),
-            false => refused(format!("it is no .npz ({error})")),
-        })?;
-    let in_file = |(name, Mismatch { expected, found, limit, .. }): ArrayMismatch| {
-        let mismatch = || refused(format!("{name}: expected {expected}, found {found}"));
-        limit.map_or_else(mismatch, unreadable(file))
+    let mut archive = zip_archive::open(input).map_err(|error| {
+        if limits::is_exceeded(&error) {
+            unreadable(file)(error)
+        } else {
+            refused(format!("it is no .npz ({error})"))
+        }
+    })?;
+    let in_file = |(name, Mismatch { expected, found, limit, .. }): ArrayMismatch| match limit {
+        Some(limit) => unreadable(file)(limit),
+        None => refused(format!("{name}: expected {expected}, found {found}")),
     };
     let total = unpacked_size(&mut archive).map_err(refused)?;
     // No array is read before all are known to be within the limits.
@@ -185,19 +187,17 @@ fn labels(array: Array<impl Read>) -> Result<Vec<Label>, Mismatch> {
         let expected = format!("labels in whole numbers ({})", label_advice(&array.descr));
         return Err(Mismatch::new(expected, format!("'{}'", shown(&array.descr))));
     }
-    let label = |(i, number)| {
-        let outside = || {
-            Mismatch::new(
-                format!("labels from 0 to {}", MAX_CLASSES - 1),
-                format!("another at index {i}"),
-            )
-        };
-        Label::try_from(number as i64)
-            .ok()
-            .filter(|label| usize::from(*label) < MAX_CLASSES)
-            .ok_or_else(outside)
-    };
-    array.numbers()?.into_iter().enumerate().map(label).collect()
+    let mut labels = Vec::new();
+    for (i, number) in array.numbers()?.into_iter().enumerate() {
+        match Label::try_from(number as i64) {
+            Ok(label) if usize::from(label) < MAX_CLASSES => labels.push(label),
+            _ => {
+                let expected = format!("labels from 0 to {}", MAX_CLASSES - 1);
+                return Err(Mismatch::new(expected, format!("another at index {i}")));
+            }
+        }
+    }
+    Ok(labels)
 }
 
 #[cfg(test)]

@@ -42,17 +42,16 @@ fn check_cells(count: usize, width: usize) -> Result<(), Mismatch> {
 pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, ArrayMismatch> {
     let [[x_train, y_train], [x_test, y_test]] = super::ARRAYS;
     let (width, train) = rows(archive, x_train)?;
-    let columns = match reading.table.is_empty() {
-        true => fit_columns(&train, width),
-        false => reading.table.clone(),
-    };
+    let columns =
+        if reading.table.is_empty() { fit_columns(&train, width) } else { reading.table.clone() };
     let position =
         |column: &Column| column.name.parse().ok().filter(|&at| (1..=width).contains(&at));
     let positions: Option<Vec<usize>> = columns.iter().map(position).collect();
     let positions = positions.filter(|positions| !positions.is_empty()).ok_or_else(|| {
-        let expected = match reading.table.is_empty() {
-            true => "a column whose numbers differ".to_owned(),
-            false => format!("{}, as the model was trained on", counted(columns.len(), "column")),
+        let expected = if reading.table.is_empty() {
+            "a column whose numbers differ".to_owned()
+        } else {
+            format!("{}, as the model was trained on", counted(columns.len(), "column"))
         };
         (x_train, Mismatch::new(expected, counted(width, "column")))
     })?;
@@ -60,10 +59,10 @@ pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, Arra
         let mut pixels = memory::reserved(numbers.len() / width * positions.len())
             .map_err(|error| (x_train, Mismatch::beyond(error)))?;
         for row in numbers.chunks_exact(width) {
-            let number = |at: usize| Some(row[at - 1]).filter(|number| !number.is_nan());
-            pixels.extend(
-                positions.iter().zip(&columns).map(|(&at, column)| column.byte(number(at))),
-            );
+            for (at, column) in positions.iter().zip(&columns) {
+                let number = row[at - 1];
+                pixels.push(column.byte((!number.is_nan()).then_some(number)));
+            }
         }
         Ok::<_, ArrayMismatch>(Split::new(Images { width: positions.len(), pixels }, labels))
     };
@@ -99,13 +98,10 @@ fn rows(archive: &mut Archive, name: &'static str) -> Result<(usize, Vec<f64>), 
 }
 
 fn fit_columns(numbers: &[f64], width: usize) -> Vec<Column> {
-    let column = |at: usize| {
-        let own = numbers.iter().skip(at).step_by(width).copied();
-        Column::of(
-            &(at + 1).to_string(),
-            None,
-            &own.filter(|number| !number.is_nan()).collect::<Vec<_>>(),
-        )
-    };
-    (0..width).filter_map(column).collect()
+    let mut columns = Vec::new();
+    for at in 0..width {
+        let own = numbers.iter().skip(at).step_by(width).copied().filter(|number| !number.is_nan());
+        columns.extend(Column::of(&(at + 1).to_string(), None, &Vec::from_iter(own)));
+    }
+    columns
 }

@@ -48,9 +48,11 @@ pub(super) fn choose(footer: &Footer, pass: Arc<Pass>) -> io::Result<Columns> {
     fields.sort_by_key(|field| !footer.index.contains(&field.name));
     for field in fields {
         // Columns of one name must not multiply a long list of classes.
-        let feature =
-            features.and_then(|all| all.get(&field.name)).filter(|_| described.insert(&field.name));
-        let cells = match role(field, feature.unwrap_or(&Value::Null), &start)? {
+        let feature = match features.and_then(|all| all.get(&field.name)) {
+            Some(feature) if described.insert(&field.name) => feature,
+            _ => &Value::Null,
+        };
+        let cells = match role(field, feature, &start)? {
             Role::Cells(leaf) => Some(leaf),
             Role::Photos { bytes, path } if columns.photos.is_none() => {
                 columns.photos = Some((columns.names.len(), bytes));
@@ -128,8 +130,8 @@ fn role(field: &Field, feature: &Value, start: &Start) -> io::Result<Role> {
 fn class_names(feature: &Value) -> Option<Arc<[String]>> {
     let places = [feature, &feature["feature"], &feature[0]];
     let label = places.into_iter().find(|place| place["_type"] == "ClassLabel")?;
-    let text = |name: &Value| name.as_str().map_or_else(|| name.to_string(), str::to_owned);
-    Some(label["names"].as_array()?.iter().map(text).collect())
+    let names = label["names"].as_array()?.iter();
+    Some(names.map(|name| name.as_str().map_or_else(|| name.to_string(), str::to_owned)).collect())
 }
 
 /// The first rows of a file.

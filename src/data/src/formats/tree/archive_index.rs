@@ -81,7 +81,8 @@ impl Index {
     }
 
     pub(crate) fn list(&self, folder: usize) -> Vec<Entry> {
-        let entry = |(name, node): (&Vec<u8>, &Node)| {
+        let mut entries = Vec::with_capacity(self.folders[folder].len());
+        for (name, node) in &self.folders[folder] {
             let (kind, location) = match node {
                 Node::Folder(inner) => (Kind::Folder, *inner),
                 Node::File(position) => (Kind::File, *position),
@@ -90,9 +91,9 @@ impl Index {
                     .map_or((Kind::UnfollowedLink, 0), |position| (Kind::File, position)),
                 Node::Other => (Kind::Other, 0),
             };
-            Entry { name: name.clone(), location: Address::Entry(location), kind }
-        };
-        self.folders[folder].iter().map(entry).collect()
+            entries.push(Entry { name: name.clone(), location: Address::Entry(location), kind });
+        }
+        entries
     }
 
     fn file_at(&self, path: &[u8]) -> Option<usize> {

@@ -61,9 +61,10 @@ fn check_unpacked(unpacked: u64, length: u64) -> io::Result<()> {
             MAX_UNPACKED >> 30
         )));
     }
-    match unpacked > limits::max_unpacked(length) {
-        true => Err(limits::unpacks_too_far(length)),
-        false => Ok(()),
+    if unpacked > limits::max_unpacked(length) {
+        Err(limits::unpacks_too_far(length))
+    } else {
+        Ok(())
     }
 }
 

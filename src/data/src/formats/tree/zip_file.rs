@@ -100,9 +100,10 @@ fn unpack(archive: &mut Zip, position: usize, most: u64) -> Result<Option<Vec<u8
         return Ok(None);
     }
     // The byte beyond the end makes the library compare the checksum.
-    match file.take(size + 1).read_to_end(&mut bytes)? as u64 == size {
-        true => Ok(Some(bytes)),
-        false => Err(io::Error::other("a file does not have its stated size").into()),
+    if file.take(size + 1).read_to_end(&mut bytes)? as u64 == size {
+        Ok(Some(bytes))
+    } else {
+        Err(io::Error::other("a file does not have its stated size").into())
     }
 }
 

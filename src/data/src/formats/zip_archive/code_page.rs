@@ -164,11 +164,11 @@ impl Words {
         let detected = detector.guess(None, Utf8Detection::Deny);
         let cost = |page: &CodePage| {
             let texts: Vec<_> = self.0.iter().map(|word| page.decode(word)).collect();
-            let is_known = |text: &&Cow<'_, str>| known.iter().any(|name| name == *text);
+            let hits = texts.iter().filter(|text| known.iter().any(|name| name == *text)).count();
             let has_vote = matches!((page.table, page.script), (Table::Web(encoding), Script::Wide(_)) if encoding == detected);
             page.cost(&texts)
                 - USUAL * i64::from(matches!(page.script, Script::Latin(WESTERN)))
-                - KNOWN * texts.iter().filter(is_known).count() as i64
+                - KNOWN * hits as i64
                 - VOTE * i64::from(has_vote)
         };
         let pages = pages();
@@ -185,22 +185,28 @@ impl CodePage {
     }
 
     fn cost(&self, words: &[Cow<'_, str>]) -> i64 {
-        let total = |alphabet: &str| -> i64 {
-            let word_cost = |word: &Cow<'_, str>| {
-                let befores = std::iter::once(' ').chain(word.chars());
-                let costs = befores.zip(word.chars()).map(|(before, letter)| {
-                    self.letter_cost(letter, alphabet)
-                        + MISFIT * i64::from(self.is_misfit(before, letter))
-                });
-                costs.sum::<i64>()
-            };
-            words.iter().map(word_cost).sum()
-        };
         match self.script {
-            Script::Latin(alphabets) => alphabets.split(' ').map(total).min().unwrap_or_default(),
-            Script::Cyrillic => total(CYRILLIC),
-            Script::Wide(_) => total(""),
+            Script::Latin(alphabets) => alphabets
+                .split(' ')
+                .map(|alphabet| self.cost_in(words, alphabet))
+                .min()
+                .unwrap_or_default(),
+            Script::Cyrillic => self.cost_in(words, CYRILLIC),
+            Script::Wide(_) => self.cost_in(words, ""),
         }
+    }
+
+    fn cost_in(&self, words: &[Cow<'_, str>], alphabet: &str) -> i64 {
+        let mut cost = 0;
+        for word in words {
+            let mut before = ' ';
+            for letter in word.chars() {
+                cost += self.letter_cost(letter, alphabet)
+                    + MISFIT * i64::from(self.is_misfit(before, letter));
+                before = letter;
+            }
+        }
+        cost
     }
 
     fn letter_cost(&self, letter: char, alphabet: &str) -> i64 {

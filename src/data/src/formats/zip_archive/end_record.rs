@@ -95,7 +95,9 @@ pub(super) fn append_zip64(directory: &mut Vec<u8>, start: u64, count: u64) {
     ];
     for (signature, fields) in records {
         directory.extend(signature);
-        fields.iter().for_each(|(value, length)| directory.extend(&value.to_le_bytes()[..*length]));
+        for (value, length) in fields {
+            directory.extend(&value.to_le_bytes()[..*length]);
+        }
     }
 }
 

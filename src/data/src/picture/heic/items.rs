@@ -131,7 +131,8 @@ impl<'a> Items<'a> {
                 list.skip(since_v1(index_bits?))?;
                 let start = base.checked_add(list.number(offset_bits?)?)?;
                 let length = list.number(length_bits?)?;
-                let rest = source.filter(|_| is_in_this_file).and_then(|all| all.get(start..));
+                let rest =
+                    if is_in_this_file { source.and_then(|all| all.get(start..)) } else { None };
                 extents.push(if length == 0 { rest } else { rest.and_then(|it| it.get(..length)) });
             }
             self.edit(id, |item| item.extents = extents);

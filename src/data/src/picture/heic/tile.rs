@@ -70,7 +70,10 @@ impl Tile {
         }
         let stated = |item: &Item<'_>| item.properties_of(b"colr").find_map(Coding::of_property);
         let coding = stated(image).or_else(|| stated(item)).unwrap_or(sequence.coding);
-        let to_rgb = ToRgb::new(coding, frame.bit_depth).filter(|_| sequence.has_one_depth);
+        if !sequence.has_one_depth {
+            return Err(ImageFlaw::UNUSUAL_HEIC);
+        }
+        let to_rgb = ToRgb::new(coding, frame.bit_depth);
         Ok(Self { frame, to_rgb: to_rgb.ok_or(ImageFlaw::UNUSUAL_HEIC)? })
     }
 
@@ -140,17 +143,19 @@ fn check(units: &[NalUnit<'_>], allowance: &mut Allowance) -> Result<Sequence, I
     let first = sets.next().filter(|first| sets.all(|other| other.rbsp == first.rbsp));
     let sequence = first.and_then(|set| Sequence::read(&set.rbsp));
     let sequence = sequence.ok_or_else(|| damaged("a tile has no valid parameters"))?;
-    let slices = || units.iter().filter(|unit| unit.nal_unit_type.is_vcl());
-    let starts = slices().filter(|slice| Reader::new(&slice.rbsp).flag() == Some(true));
+    let slices = units.iter().filter(|unit| unit.nal_unit_type.is_vcl());
+    let starts = slices.clone().filter(|slice| Reader::new(&slice.rbsp).flag() == Some(true));
     let stands_alone = |kind: NalUnitType| {
         kind.is_idr() || kind.is_irap() && sequence.area <= MAX_AREA_WITH_REFERENCES
     };
-    if starts.count() > 1 || !slices().all(|slice| stands_alone(slice.nal_unit_type)) {
+    if starts.count() > 1 || !slices.clone().all(|slice| stands_alone(slice.nal_unit_type)) {
         return Err(ImageFlaw::UNUSUAL_HEIC);
     }
-    let work = sequence.area.max(MIN_SLICE_WORK).saturating_mul(slices().count());
-    let left = allowance.work.checked_sub(work).filter(|_| sequence.area <= MAX_AREA);
-    allowance.work = left.ok_or_else(|| damaged("its tiles are too large"))?;
+    let work = sequence.area.max(MIN_SLICE_WORK).saturating_mul(slices.clone().count());
+    if work > allowance.work || sequence.area > MAX_AREA {
+        return Err(damaged("its tiles are too large"));
+    }
+    allowance.work -= work;
     memory::require(sequence.area as u64 * BYTES_PER_PIXEL).map_err(|_| ImageFlaw::NO_MEMORY)?;
     Ok(sequence)
 }

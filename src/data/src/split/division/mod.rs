@@ -115,8 +115,8 @@ impl Splitter<'_> {
 
     /// The cached samples of an initial model as a record, with which any machine makes the same split.
     fn cached_samples(&self, samples: &[Sample<'_>]) -> Option<SeenSamples> {
-        let cache = Some(&*self.hints.seen).filter(|cache| !cache.is_empty())?;
-        if self.reading.test_only {
+        let cache = &*self.hints.seen;
+        if cache.is_empty() || self.reading.test_only {
             return None;
         }
         let scheme = self.identities.scheme;

@@ -37,7 +37,10 @@ impl Sketch {
     /// The sketch of a row's longest text; `None` if all are empty.
     pub(crate) fn from_row<'a>(texts: impl Iterator<Item = &'a str>) -> Option<Self> {
         let longest = texts.map(Texts::start_of).max_by_key(|text| (text.len(), *text))?;
-        let letters = Some(essence(longest)).filter(|letters| !letters.is_empty())?;
+        let letters = essence(longest);
+        if letters.is_empty() {
+            return None;
+        }
         let factors: [u32; HASHES] = std::array::from_fn(|at| mix(at as u32 + 1) | 1);
         let mut least = [u32::MAX; HASHES];
         for shingle in letters.windows(SHINGLE.min(letters.len())) {
@@ -99,7 +102,9 @@ pub(crate) fn join_similar(
         // Rows whose texts are equal anyway say nothing about the threshold.
         let distinct = BTreeSet::from_iter(sketches.iter().zip(groups.roots()));
         let mut sizes = vec![0; sketches.len()];
-        distinct.iter().for_each(|(_, root)| sizes[*root] += 1);
+        for (_, root) in &distinct {
+            sizes[*root] += 1;
+        }
         copies = sketches.len() - sizes.iter().filter(|size| **size > 0).count();
         groups.join_equal(
             identities.iter().take(sketches.len()).map(|identity| Some(identity.group)),
@@ -118,7 +123,13 @@ pub(crate) fn join_similar(
     for (identity, root) in identities.iter_mut().zip(roots) {
         identity.group = leaders[root].position;
     }
-    (copies > 0).then(|| Remark::Other(format!("{} with the same or nearly the same text as another, and held out only together with it (--group-by none parts them)", counted(copies, "row"))))
+    if copies == 0 {
+        return None;
+    }
+    Some(Remark::Other(format!(
+        "{} with the same or nearly the same text as another, and held out only together with it (--group-by none parts them)",
+        counted(copies, "row")
+    )))
 }
 
 /// For a split that the user has made, or a set with too few different texts to hold any out.

@@ -76,7 +76,9 @@ pub(super) fn hold_out<'a>(
     groups.retain(|group| is_eligible(group));
     let chosen = if share >= 1.0 { groups } else { choose(groups, classes, share) };
     let mut is_held_out = vec![false; samples.len()];
-    chosen.into_iter().flatten().for_each(|member| is_held_out[member.sample as usize] = true);
+    for member in chosen.into_iter().flatten() {
+        is_held_out[member.sample as usize] = true;
+    }
     let mut sides = is_held_out.into_iter();
     let test = samples.extract_if(.., |_| sides.next() == Some(true)).collect();
     [samples, test]
@@ -110,9 +112,11 @@ fn choose<'g>(mut groups: Vec<&'g Group>, mut classes: Vec<Class>, share: f64) -
     let mut take = |groups: &mut Vec<&'g Group>, is_wanted: &Rule<'_>| {
         chosen.extend(groups.extract_if(.., |group| {
             let is_taken = is_wanted(group, &classes);
-            for (label, part) in by_class(group).filter(|_| is_taken) {
-                classes[label].test_samples += part.len();
-                classes[label].test_groups += 1;
+            if is_taken {
+                for (label, part) in by_class(group) {
+                    classes[label].test_samples += part.len();
+                    classes[label].test_groups += 1;
+                }
             }
             is_taken
         }));

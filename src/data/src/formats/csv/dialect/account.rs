@@ -165,7 +165,9 @@ pub(crate) struct Tally {
 impl Tally {
     pub(crate) fn of(lines: impl IntoIterator<Item = usize>) -> Self {
         let mut all = Self::default();
-        lines.into_iter().for_each(|line| _ = all.add(Self { count: 1, first_line: Some(line) }));
+        for line in lines {
+            all.add(Self { count: 1, first_line: Some(line) });
+        }
         all
     }
 

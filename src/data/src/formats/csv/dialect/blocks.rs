@@ -153,7 +153,7 @@ impl<'a> Blocks<'a> {
             records,
             samples: layout.samples,
             header: self.header.clone(),
-            separator: Some(self.syntax.separator).filter(|separator| *separator != NO_SEPARATOR),
+            separator: (self.syntax.separator != NO_SEPARATOR).then_some(self.syntax.separator),
             label: None,
             numeric: BTreeSet::new(),
             remarks: encoding.into_iter().chain(self.quotes.remarks()).collect(),

@@ -202,9 +202,10 @@ fn is_prose(lines: &[u8], separator: u8) -> bool {
 #[inline]
 pub(super) fn trimmed(cell: &str) -> &str {
     let ends = cell.as_bytes().first().zip(cell.as_bytes().last());
-    match ends.is_none_or(|(first, last)| first.is_ascii_graphic() && last.is_ascii_graphic()) {
-        true => cell,
-        false => cell.trim_matches(is_padding),
+    if ends.is_none_or(|(first, last)| first.is_ascii_graphic() && last.is_ascii_graphic()) {
+        cell
+    } else {
+        cell.trim_matches(is_padding)
     }
 }
 

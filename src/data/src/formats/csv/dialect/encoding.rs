@@ -113,8 +113,10 @@ fn detect<'a>(bytes: &'a [u8], known: &[&str]) -> Charset<'a> {
     if let Ok(text) = std::str::from_utf8(bytes) {
         return Charset::Utf8(text);
     }
-    let is_break = |byte: &u8| b",;\t\r\n\"".contains(byte);
-    let words = bytes.split(is_break).filter(|word| !word.is_ascii()).take(MAX_WORDS);
+    let words = bytes
+        .split(|byte| b",;\t\r\n\"".contains(byte))
+        .filter(|word| !word.is_ascii())
+        .take(MAX_WORDS);
     let (valid, invalid): (BTreeSet<&[u8]>, BTreeSet<&[u8]>) =
         words.partition(|word| std::str::from_utf8(word).is_ok());
     let is_mixed = !valid.is_empty() && valid.iter().all(|word| is_mostly_ascii(word));
@@ -153,21 +155,27 @@ fn guess(words: &[&[u8]], known: &[&str]) -> &'static Encoding {
         _ if is_mac_roman(words) => MACINTOSH,
         // The detector mistakes a few CJK characters for these, which spreadsheets do not write.
         rare if [IBM866, ISO_8859_5].contains(&rare) && sample.len() < FEW_BYTES => {
-            let is_common = |encoding: &&'static Encoding| {
-                let (text, _) = encoding.decode_without_bom_handling(&sample);
-                text.chars()
-                    .all(|letter| letter.is_ascii() || ('\u{3040}'..='\u{9fff}').contains(&letter))
-            };
-            [SHIFT_JIS, GBK, BIG5].into_iter().find(is_common).unwrap_or(rare)
+            [SHIFT_JIS, GBK, BIG5]
+                .into_iter()
+                .find(|encoding| is_common_cjk(&sample, encoding))
+                .unwrap_or(rare)
         }
         usual => usual,
     };
-    let hits = |encoding: &&'static Encoding| {
-        let (text, _) = encoding.decode_without_bom_handling(&sample);
-        known.iter().filter(|word| !word.is_ascii() && text.contains(**word)).count()
-    };
     // The last of equally good ones wins.
-    USUAL.into_iter().chain([detected]).max_by_key(hits).unwrap_or(detected)
+    USUAL
+        .into_iter()
+        .chain([detected])
+        .max_by_key(|encoding| {
+            let (text, _) = encoding.decode_without_bom_handling(&sample);
+            known.iter().filter(|word| !word.is_ascii() && text.contains(**word)).count()
+        })
+        .unwrap_or(detected)
+}
+
+fn is_common_cjk(sample: &[u8], encoding: &'static Encoding) -> bool {
+    let (text, _) = encoding.decode_without_bom_handling(sample);
+    text.chars().all(|letter| letter.is_ascii() || ('\u{3040}'..='\u{9fff}').contains(&letter))
 }
 
 /// The detector lacks Mac Roman, whose small accented letters would be capitals and signs within a word.

@@ -126,10 +126,6 @@ impl Layout {
             header
                 .is_some_and(|header| text_names.contains(&loose_name(start.cell(header, *column))))
         }));
-        let is_asked = |row| {
-            expected.is_question
-                && text_columns.iter().any(|column| !records.cell(row, *column).is_empty())
-        };
         let reason = |row: usize| match header {
             Some(header) if is_first && row < header => Some(Reason::Title),
             Some(header) if is_first && row == header => Some(Reason::Header),
@@ -140,7 +136,12 @@ impl Layout {
             {
                 Some(Reason::Remark)
             }
-            Some(_) if is_asked(row) => None,
+            Some(_)
+                if expected.is_question
+                    && text_columns.iter().any(|column| !records.cell(row, *column).is_empty()) =>
+            {
+                None
+            }
             Some(_) if row < preamble.end && table.has_units(row) => Some(Reason::Remark),
             None if row < preamble.end && table.is_sparse(row) => Some(Reason::Title),
             _ => (!are_texts && (row >= end || table.is_comment(row))).then_some(Reason::Remark),
@@ -154,17 +155,18 @@ impl<'a> Table<'a> {
         let stride = (records.count() * width / SAMPLE_CELLS) | 1;
         let rows = (0..records.count()).filter(|row| *row < MAX_PREAMBLE || row % stride == 0);
         // A header is repeated where files were joined, and must not look like a row of categories.
-        let is_copy = |row: usize| row > 0 && records.cells(row).eq(records.cells(0));
-        let rows: Vec<usize> = rows.filter(|row| !is_copy(*row)).collect();
+        let rows: Vec<usize> =
+            rows.filter(|&row| row == 0 || !records.cells(row).eq(records.cells(0))).collect();
         let full = rows.iter().filter(|row| records.width(**row) == width);
         let filled =
             most_frequent(full.map(|row| records.filled(*row))).map_or(1, |(cells, _)| cells);
         let rows: Vec<usize> =
             rows.into_iter().filter(|row| records.filled(*row) >= filled.min(2)).collect();
-        let kind = |column| Kind::of(rows.iter().map(|row| records.cell(*row, column)));
         Self {
             records,
-            kinds: (0..width).map(kind).collect(),
+            kinds: (0..width)
+                .map(|column| Kind::of(rows.iter().map(|row| records.cell(*row, column))))
+                .collect(),
             filled,
             known: expected.texts.iter().map(String::as_str).collect(),
             keeps_rows_that_fit: expected.behaviour.keeps_rows_that_fit,
@@ -174,15 +176,14 @@ impl<'a> Table<'a> {
     fn votes(&self, row: usize) -> Votes {
         let mut votes = Votes::default();
         for (cell, kind) in self.records.cells(row).zip(&self.kinds) {
-            let repeats =
-                |texts: &BTreeMap<&str, usize>| texts.get(cell).is_some_and(|count| *count > 1);
             match kind {
                 _ if cell.is_empty() => {}
                 Kind::Numbers(_) if Numeral::is_number(cell) => votes.numbers += 1,
                 _ if self.known.contains(cell) => votes.categories += 1,
-                Kind::Categories(texts) if repeats(texts) => votes.categories += 1,
+                Kind::Categories(texts) if texts.get(cell) > Some(&1) => votes.categories += 1,
                 _ if is_missing(cell) => {}
-                Kind::Numbers(odd) if repeats(odd) || !cell.contains(char::is_alphabetic) => {}
+                Kind::Numbers(odd)
+                    if odd.get(cell) > Some(&1) || !cell.contains(char::is_alphabetic) => {}
                 Kind::Numbers(_) | Kind::Categories(_) => votes.names += 1,
                 Kind::Other => {}
             }
@@ -234,13 +235,12 @@ impl<'a> Table<'a> {
 
     /// The cells of a row, without those in columns where any text may stand.
     fn telling_cells(&self, row: usize) -> impl Iterator<Item = &str> {
-        let is_telling = |column| {
-            !self.keeps_rows_that_fit || !matches!(self.kinds.get(column), Some(Kind::Other))
-        };
-        self.records
-            .cells(row)
-            .enumerate()
-            .filter_map(move |(column, cell)| is_telling(column).then_some(cell))
+        let cells = self.records.cells(row).enumerate();
+        cells
+            .filter(|(column, _)| {
+                !self.keeps_rows_that_fit || !matches!(self.kinds.get(*column), Some(Kind::Other))
+            })
+            .map(|(_, cell)| cell)
     }
 
     fn has_units(&self, row: usize) -> bool {
@@ -250,10 +250,8 @@ impl<'a> Table<'a> {
     /// The first of `rows` that has most of these names.
     fn row_with(&self, names: &[&str], mut rows: impl Iterator<Item = usize>) -> Option<usize> {
         // Columns without a header are named by their numbers, which may also be values.
-        let is_position = |name: &&str| {
-            name.parse().is_ok_and(|n: usize| (1..=self.kinds.len() + 1).contains(&n))
-        };
-        if names.iter().all(is_position) {
+        let positions = 1..=self.kinds.len() + 1;
+        if names.iter().all(|name| name.parse().is_ok_and(|n: usize| positions.contains(&n))) {
             let is_telling = names.len() > 2 && names[0] != "1";
             return rows.next().filter(|row| {
                 is_telling && self.records.cells(*row).take(names.len()).eq(names.iter().copied())
@@ -329,9 +327,10 @@ impl<'a> Kind<'a> {
         let mut texts = BTreeMap::<&str, usize>::new();
         let mut numbers = 0;
         for cell in cells.filter(|cell| !cell.is_empty()) {
-            match Numeral::is_number(cell) {
-                true => numbers += 1,
-                false => *texts.entry(cell).or_default() += 1,
+            if Numeral::is_number(cell) {
+                numbers += 1
+            } else {
+                *texts.entry(cell).or_default() += 1
             }
         }
         let words: usize =

@@ -93,7 +93,7 @@ pub(super) fn arrange(
         header: header(&records, &layout),
         records,
         samples: layout.samples,
-        separator: Some(separator).filter(|separator| *separator != NO_SEPARATOR),
+        separator: (separator != NO_SEPARATOR).then_some(separator),
         label: None,
         numeric: BTreeSet::new(),
         remarks,

@@ -101,21 +101,27 @@ fn declared(line: &str) -> Option<u8> {
 
 /// How much these records look like a table, and their usual width.
 fn score(records: &Records) -> (f64, usize) {
-    let is_comment =
-        |row: usize| records.cell(row, 0) == "#" || records.cell(row, 0).starts_with("# ");
-    let rows = (0..records.count()).filter(|row| !is_comment(*row));
+    let rows = (0..records.count()).filter(|&row| {
+        let first = records.cell(row, 0);
+        first != "#" && !first.starts_with("# ")
+    });
     let split = rows.clone().filter(|row| records.width(*row) > 1);
     let Some((width, equal)) = most_frequent(split.clone().map(|row| records.width(row))) else {
         return (0.0, 1);
     };
     let uniformity = (equal + split.clone().count()) as f64 / (2 * rows.clone().count()) as f64;
-    let cleanness = |cell: &str| match cell {
-        _ if cell.contains(['\t', ';', '|']) => 0.0,
-        _ if cell.contains(',') && !Numeral::is_number(cell) => 0.5,
-        _ => 1.0,
-    };
     let cells = split.flat_map(|row| records.cells(row));
     let clean = cells.clone().map(cleanness).sum::<f64>() / cells.count() as f64;
     let suits_first = rows.take(1).all(|row| records.width(row) == width);
     (uniformity * (0.5 + clean) * if suits_first { FIRST_ROW } else { 1.0 }, width)
+}
+
+fn cleanness(cell: &str) -> f64 {
+    if cell.contains(['\t', ';', '|']) {
+        0.0
+    } else if cell.contains(',') && !Numeral::is_number(cell) {
+        0.5
+    } else {
+        1.0
+    }
 }

@@ -79,11 +79,10 @@ impl Candidate {
     /// Ranks it as a split with one of these names: `train` comes before `adult_train`.
     fn rank(&self, names: &[&str]) -> Option<Rank> {
         let stem = &self.name.stem;
-        let is_word = |name: &&str| {
-            stem.split(|letter: char| !letter.is_alphabetic()).any(|word| word == *name)
-        };
+        let words = stem.split(|letter: char| !letter.is_alphabetic());
         let exact = names.iter().position(|name| name == stem);
-        let position = exact.or_else(|| names.iter().position(is_word))?;
+        let position = exact
+            .or_else(|| names.iter().position(|name| words.clone().any(|word| word == *name)))?;
         Some(Rank {
             has_other_words: exact.is_none(),
             depth: self.depth(),
@@ -98,8 +97,11 @@ impl Candidate {
     }
 
     fn is_like(&self, other: &Self) -> bool {
-        let is_plain = |table: &Self| table.name.confidence == Confidence::Plain;
-        if is_plain(other) { is_plain(self) } else { self.name.ending == other.name.ending }
+        if other.name.confidence == Confidence::Plain {
+            self.name.confidence == Confidence::Plain
+        } else {
+            self.name.ending == other.name.ending
+        }
     }
 }
 
@@ -112,14 +114,14 @@ impl<'a> Contents<'a> {
             left: UnusedFiles::default(),
             tables: Vec::new(),
         };
-        let tree = match file_type::has_files(path)
-            .then(|| FileTree::open(path, Medium::AllFiles, hints))
-        {
-            None => return Ok(single),
+        if !file_type::has_files(path) {
+            return Ok(single);
+        }
+        let tree = match FileTree::open(path, Medium::AllFiles, hints) {
             // It may be a workbook, whose reader knows better what is wrong.
-            Some(Err(_)) if file_type::is_zip(path) => return Ok(single),
-            Some(Err(DataError::Archive { source, .. })) => return Err(damaged(path, &source)),
-            Some(tree) => tree?,
+            Err(_) if file_type::is_zip(path) => return Ok(single),
+            Err(DataError::Archive { source, .. }) => return Err(damaged(path, &source)),
+            tree => tree?,
         };
         let (files, left) = all_files(&tree, *hints.behaviour())?;
         if !path.is_dir() && files.iter().any(|file| names::workbook(&file.path()).is_some()) {
@@ -293,27 +295,27 @@ fn only<'a>(path: &Path, tables: &'a [Candidate]) -> Result<&'a Candidate, DataE
 
 /// The tables beside `train` to test on: those of its format if there are any.
 fn tests_of<'a>(train: &Candidate, tables: &'a [Candidate]) -> Vec<&'a Candidate> {
-    // `adult_test` goes with `adult_train`; beside `train`, `test_results` is no split.
-    let fits = |table: &Candidate| {
-        let stem = &train.name.stem;
-        TEST_NAMES.iter().position(|test| {
-            let mut trains = TRAIN_NAMES.iter().filter(|name| stem.contains(**name));
-            table.name.stem == *test
-                || trains.any(|name| table.name.stem == stem.replace(name, test))
-        })
-    };
-    let is_table = |table: &&Candidate| {
+    let beside = tables.iter().filter(|table| table.folder == train.folder).filter(|table| {
         table.is_like(train)
             || table.name.confidence != Confidence::Possible
             || table.name.stem == "test"
-    };
-    let beside = tables.iter().filter(|table| table.folder == train.folder).filter(is_table);
-    let mut tests: Vec<_> = beside.filter(|table| fits(table).is_some()).collect();
+    });
+    let mut tests: Vec<_> = beside.filter(|table| test_rank(train, table).is_some()).collect();
     if tests.iter().any(|test| test.is_like(train)) {
         tests.retain(|test| test.is_like(train));
     }
-    tests.sort_by_key(|test| (fits(test), test.name.confidence));
+    tests.sort_by_key(|test| (test_rank(train, test), test.name.confidence));
     tests
+}
+
+/// How well a table's name fits as the test split of `train`; the least is the best. `adult_test` goes with
+/// `adult_train`, but beside `train`, `test_results` is no split.
+fn test_rank(train: &Candidate, table: &Candidate) -> Option<usize> {
+    let stem = &train.name.stem;
+    TEST_NAMES.iter().position(|test| {
+        let mut trains = TRAIN_NAMES.iter().filter(|name| stem.contains(**name));
+        table.name.stem == *test || trains.any(|name| table.name.stem == stem.replace(name, test))
+    })
 }
 
 fn listed(tables: &[&Candidate]) -> String {

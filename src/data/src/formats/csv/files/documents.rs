@@ -67,20 +67,20 @@ pub(super) fn labelled(
     let is_like_photos = hints.behaviour().lists_texts_like_photos;
     let medium = if is_like_photos { Medium::Texts } else { Medium::TxtFiles };
     let texts = Vec::from_iter(contents.files.iter().filter(|file| medium.takes(file.file_name())));
-    let table = contents.sure_table().filter(|_| hints.labels.is_none());
+    let table = if hints.labels.is_none() { contents.sure_table() } else { None };
     let are_many = texts.len() >= MANY || hints.labels.is_some();
     let are_nested = texts.len() > 2 && texts.iter().all(|file| file.name.contains(&b'/'));
     let may_be_set =
         if table.is_some() { are_many && is_like_photos } else { are_many || are_nested };
-    let Some(tree) = contents.tree.as_ref().filter(|_| may_be_set && !texts.is_empty()) else {
+    if !may_be_set || texts.is_empty() {
         return Ok(None);
-    };
+    }
+    let Some(tree) = &contents.tree else { return Ok(None) };
     let tree = tree.with_medium(medium);
     let label = named.or(hints.label.as_deref()).filter(|name| *name != DEFAULT_LABEL);
+    let is_in_list = named.is_some() || contents.sure_table().is_some();
     let hints = &Hints {
-        label: label
-            .filter(|_| named.is_some() || contents.sure_table().is_some())
-            .map(str::to_owned),
+        label: if is_in_list { label.map(str::to_owned) } else { None },
         labels: if is_like_photos { hints.labels } else { Some(LabelSource::Folders) },
         ..hints.clone()
     };
@@ -156,11 +156,10 @@ fn into_sheets(
     });
     let mut remarks = vec![Remark::Other("each text file is a row".to_owned())];
     remarks.extend(set.all_remarks());
-    remarks.extend(
-        (!unread.is_empty())
-            .then(|| Remark::Other(format!("not readable as text: {}", listed_names(&unread)))),
-    );
-    Ok(Documents { train, test: Some(test).filter(|test| test.rows() > 0), form, remarks })
+    if !unread.is_empty() {
+        remarks.push(Remark::Other(format!("not readable as text: {}", listed_names(&unread))));
+    }
+    Ok(Documents { train, test: (test.rows() > 0).then_some(test), form, remarks })
 }
 
 pub(super) fn rows(
@@ -192,8 +191,9 @@ pub fn documents_as_csv(path: &Path) -> Result<(Vec<u8>, Vec<String>), DataError
     let of_split = |cell| test.is_some().then_some(cell);
     table.row(train.names()[1..].iter().map(String::as_str).chain(of_split("split")));
     for (sheet, split) in [&train].into_iter().chain(&test).zip(["train", "test"]) {
-        (0..sheet.rows())
-            .for_each(|row| table.row(sheet.record(Ok(row)).skip(1).chain(of_split(split))));
+        for row in 0..sheet.rows() {
+            table.row(sheet.record(Ok(row)).skip(1).chain(of_split(split)));
+        }
     }
     Ok((table.finish(), remarks.iter().map(Remark::to_string).collect()))
 }

@@ -77,8 +77,9 @@ impl Tables {
         hints: &Hints,
     ) -> Result<Self, DataError> {
         let Documents { train, test, form, remarks } = documents;
-        let rows = |sheet| documents::rows(sheet, form.as_ref(), hints);
-        let tables = Self::new(rows(train)?, test.map(rows).transpose()?, reading, remarks);
+        let train = documents::rows(train, form.as_ref(), hints)?;
+        let test = test.map(|sheet| documents::rows(sheet, form.as_ref(), hints)).transpose()?;
+        let tables = Self::new(train, test, reading, remarks);
         Ok(Self { form, ..tables })
     }
 
@@ -136,12 +137,11 @@ pub(super) fn tables(
     let mut test = None;
     for other in tests {
         let own_targets = targets.and_then(|targets| targets.in_test(&sheet, &other));
-        let has_labels = |column: &usize| {
-            own_targets.is_some() == targets.is_some()
-                && !(has_names(targets)
-                    && are_withheld(&other.as_cells().values(*column), &labels, hints))
-        };
-        if let Some(column) = other.find(&sheet.names()[target.column]).filter(has_labels) {
+        if let Some(column) = other.find(&sheet.names()[target.column])
+            && own_targets.is_some() == targets.is_some()
+            && !(has_names(targets)
+                && are_withheld(&other.as_cells().values(column), &labels, hints))
+        {
             let filter = RowFilter { targets: own_targets, ..filter.clone() };
             test = Some(LabelledRows::new(other, column, filter, Unused::new(), hints)?);
             break;
@@ -151,14 +151,17 @@ pub(super) fn tables(
             shown_path(other.file())
         )));
     }
-    if let Some(splits) = target.split.filter(|_| test.is_none() && !choice.is_test) {
+    if let Some(splits) = target.split
+        && test.is_none()
+        && !choice.is_test
+    {
         filter = with_splits(&sheet, target.column, targets, splits, hints).unwrap_or(filter);
-        remarks.extend(filter.has_tests().then(|| {
-            Remark::Other(format!(
+        if filter.has_tests() {
+            remarks.push(Remark::Other(format!(
                 "`{}` gives the test rows (--ignore it to hold out a --test-share instead)",
                 shown(&sheet.names()[splits.index])
-            ))
-        }));
+            )));
+        }
     }
     remarks.extend(mark_warning(&filter.marks, &labels));
     remarks.extend(
@@ -187,25 +190,25 @@ fn with_target(
     reading: &Reading,
     hints: &Hints,
 ) -> Result<(Sheet, LabelChoice), DataError> {
-    // The test table of a competition has every column but the label.
-    let lacking = tests.first().filter(|_| sheet.header().is_some()).and_then(|other| {
-        let mut lacking = sheet.names().iter().filter(|name| other.find(name).is_none());
-        lacking.next().filter(|_| lacking.next().is_none()).map(String::as_str)
-    });
-    let lacking = lacking.filter(|_| hints.label_columns.is_empty());
+    let lacking = match tests.first() {
+        Some(test) if sheet.header().is_some() && hints.label_columns.is_empty() => {
+            only_lacking(&sheet, test)
+        }
+        _ => None,
+    };
     let candidates = Candidates::new(&sheet, named.or(lacking), &reading.table, hints)?;
     let Some(one_hot) = candidates.one_hot() else {
         return candidates.choose().map(|target| (sheet, target));
     };
     let classes = one_hot.classes();
-    let joined = |test: Sheet| {
+    for mut test in std::mem::take(tests) {
         let columns: Option<Vec<usize>> = classes.iter().map(|class| test.find(class)).collect();
-        columns
-            .map(|columns| OneHot::new(test.names(), &columns))
-            .into_iter()
-            .fold(test, Sheet::with_one_hot)
-    };
-    *tests = tests.drain(..).map(joined).collect();
+        if let Some(columns) = columns {
+            let one_hot = OneHot::new(test.names(), &columns);
+            test = test.with_one_hot(one_hot);
+        }
+        tests.push(test);
+    }
     let sheet = sheet.with_one_hot(one_hot);
     let target = Candidates::new(&sheet, Some(OneHot::NAME), &reading.table, hints)?.choose()?;
     let remark = format!(
@@ -213,6 +216,15 @@ fn with_target(
         listed_names(&classes)
     );
     Ok((sheet, LabelChoice { remark, ..target }))
+}
+
+/// The only column that the test table lacks. That of a competition has every column but the label.
+fn only_lacking<'a>(train: &'a Sheet, test: &Sheet) -> Option<&'a str> {
+    let mut lacking = train.names().iter().filter(|name| test.find(name).is_none());
+    match (lacking.next(), lacking.next()) {
+        (Some(only), None) => Some(only),
+        _ => None,
+    }
 }
 
 fn mark_warning(marks: &[&str], labels: &BTreeSet<&str>) -> Option<Remark> {
@@ -243,11 +255,12 @@ fn with_splits(
     hints: &Hints,
 ) -> Option<RowFilter> {
     let mut labels = BTreeMap::<Option<Split>, BTreeSet<&str>>::new();
-    let is_labelled = |row: &usize| {
-        !sheet.cell(*row, label).is_empty()
-            && targets.is_none_or(|targets| targets.read(sheet, *row).is_ok())
-    };
-    for row in (0..sheet.rows()).filter(is_labelled) {
+    for row in 0..sheet.rows() {
+        if sheet.cell(row, label).is_empty()
+            || targets.is_some_and(|targets| targets.read(sheet, row).is_err())
+        {
+            continue;
+        }
         let split = splits.split(sheet.cell(row, splits.index));
         labels.entry(split).or_default().insert(sheet.cell(row, label));
     }

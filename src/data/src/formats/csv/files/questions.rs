@@ -139,22 +139,26 @@ impl Finder<'_> {
             Sheet::read(table, &expected, self.inputs, Threshold::PREDICTION, &mut |_, _| {})
         };
         let table = choice.tests.first().unwrap_or(&choice.first);
-        read(table).or_else(|error| {
-            let mut sound = None::<Table>;
-            let mut failures = Vec::new();
-            for shard in table.shards().iter().filter(|_| table.shards().len() > 1) {
-                let alone = Table::new(shard.clone());
-                let checked =
-                    read(&alone).and_then(|sheet| sheet.column(Column::source(self.inputs)));
-                match (checked, &mut sound) {
-                    (Err(error), _) => failures.push(error),
-                    (Ok(_), Some(sound)) => sound.push(shard.clone()),
-                    (Ok(_), None) => sound = Some(alone),
-                }
+        let error = match read(table) {
+            Ok(sheet) => return Ok(sheet),
+            Err(error) => error,
+        };
+
+        // The shards that can be read are still answered.
+        let mut sound = None::<Table>;
+        let mut failures = Vec::new();
+        let shards = if table.shards().len() > 1 { table.shards() } else { &[] };
+        for shard in shards {
+            let alone = Table::new(shard.clone());
+            let checked = read(&alone).and_then(|sheet| sheet.column(Column::source(self.inputs)));
+            match (checked, &mut sound) {
+                (Err(error), _) => failures.push(error),
+                (Ok(_), Some(sound)) => sound.push(shard.clone()),
+                (Ok(_), None) => sound = Some(alone),
             }
-            self.findings.failures = failures;
-            read(&sound.ok_or(error)?)
-        })
+        }
+        self.findings.failures = failures;
+        read(&sound.ok_or(error)?)
     }
 
     fn find(&mut self, path: &Path) -> Result<Question, DataError> {
@@ -206,11 +210,11 @@ impl Finder<'_> {
         };
         let tree = tree.with_medium(Medium::AllTexts);
         let (mut files, mut left) = all_files(&tree, Behaviour::default())?;
-        files
-            .extract_if(.., |file| {
-                self.is_output(&TableFile::within(path, &file.name, &file.location))
-            })
-            .for_each(|_| left.count("with earlier answers"));
+        for _ in files.extract_if(.., |file| {
+            self.is_output(&TableFile::within(path, &file.name, &file.location))
+        }) {
+            left.count("with earlier answers");
+        }
         let has_texts = files.iter().any(|file| Medium::Texts.takes(file.file_name()));
         let has_table = contents.sure_table().is_some();
         if files.is_empty()
@@ -218,7 +222,7 @@ impl Finder<'_> {
         {
             return Ok(None);
         }
-        if let Some(table) = table.filter(|_| has_table) {
+        if has_table && let Some(table) = table {
             return Err(refused(
                 path,
                 format!(

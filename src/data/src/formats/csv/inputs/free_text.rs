@@ -1,10 +1,10 @@
 //! Tells free text from categories, names, ids, paths and addresses.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
 use crate::{
     column::dates::DatePart,
-    formats::csv::vocabulary::is_id,
+    formats::csv::vocabulary::{count_filled, is_id},
     text::{has_word, words},
 };
 
@@ -85,8 +85,7 @@ pub(in crate::formats::csv) fn mean_words<'a>(
 
 /// Whether nearly all cells recur, as the messages of a machine do. New rows will then have the same ones.
 pub(in crate::formats::csv) fn recurs<'a>(cells: impl Iterator<Item = &'a str>) -> bool {
-    let mut counts = HashMap::<&str, usize>::new();
-    cells.filter(|cell| !cell.is_empty()).for_each(|cell| *counts.entry(cell).or_default() += 1);
+    let counts = count_filled(cells);
     let fixed = Vec::from_iter(counts.values().copied().filter(|rows| *rows >= FIXED_ROWS));
     fixed.len() <= MAX_FIXED
         && fixed.iter().sum::<usize>() * 10 >= counts.values().sum::<usize>() * 9
@@ -115,8 +114,11 @@ impl Wording {
             cells.take(RARE * MAX_CELLS).inspect(|_| rows += 1).filter(|cell| !cell.is_empty());
         let cells = Vec::from_iter(cells.take(MAX_CELLS));
         let mut count = WordCount::default();
-        let may_have_words = |cell: &&&str| cell.contains(char::is_alphabetic) && !is_path(cell);
-        cells.iter().filter(may_have_words).for_each(|cell| count.add(cell));
+        for cell in &cells {
+            if cell.contains(char::is_alphabetic) && !is_path(cell) {
+                count.add(cell);
+            }
+        }
         let mean = count.all as f64 / cells.len().max(1) as f64;
         if mean < ANNOUNCED_WORDS
             || cells.len() * RARE < rows

@@ -21,18 +21,21 @@ pub(in crate::formats::csv) fn remark(
 ) -> Result<Option<Remark>, DataError> {
     let mut rows: Vec<usize> = train.iter().map(|sample| sample.row).collect();
     rows.sort_unstable();
-    let position = |inputs| sheet.find(Column::source(inputs));
-    let used: BTreeSet<usize> = Column::by_source(inputs).filter_map(position).collect();
+
+    let used: BTreeSet<usize> =
+        Column::by_source(inputs).filter_map(|own| sheet.find(Column::source(own))).collect();
     let sample = super::Sample::of(&rows);
-    let is_new = |column: &usize| {
-        !used.contains(column)
-            && !unused.contains_key(column)
-            && ![Some(*label), group].contains(&Some(*column))
-            && hints.ignored.iter().all(|name| sheet.find(name) != Some(*column))
-            && super::profiles(sheet, *column, &sample, hints).is_ok()
-    };
-    let names = sheet.names();
-    let new: Vec<String> = (0..names.len()).filter(is_new).map(|at| names[at].clone()).collect();
+    let mut new = Vec::new();
+    for (column, name) in sheet.names().iter().enumerate() {
+        if !used.contains(&column)
+            && !unused.contains_key(&column)
+            && ![Some(*label), group].contains(&Some(column))
+            && hints.ignored.iter().all(|name| sheet.find(name) != Some(column))
+            && super::profiles(sheet, column, &sample, hints).is_ok()
+        {
+            new.push(name.clone());
+        }
+    }
     let mut all =
         Vec::from_iter((!new.is_empty()).then(|| format!("new columns ({})", listed_names(&new))));
     all.extend(Encoder::new(sheet, inputs, hints)?.lost_values(&rows));

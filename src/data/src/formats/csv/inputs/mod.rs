@@ -119,13 +119,13 @@ fn each_column<T: Send + Sync>(
 ) -> Result<(Vec<T>, Unused), DataError> {
     let mut inputs = Vec::new();
     let mut left = Unused::new();
+    let columns = sheet.names().len();
     let of_column = |column: usize| match unused.get(&column) {
         _ if column == label => Ok(Vec::new()),
         Some(reason) => Err(*reason),
         None if sheet.cells(column).all(str::is_empty) => Err(EMPTY),
         None => fit(column),
     };
-    let columns = sheet.names().len();
     let all = threads::map(columns, columns * sheet.rows(), of_column, watch);
     for (column, fitted) in all.into_iter().enumerate() {
         match fitted {
@@ -148,10 +148,13 @@ fn each_column<T: Send + Sync>(
 
 /// The numbers in these rows; `None` for a column of texts.
 fn numbers(sheet: &Sheet, column: usize, rows: &[usize]) -> Option<Fitted<f64>> {
-    holds_numbers(sheet, column).then(|| match is_row_id(sheet, column) {
-        true => Err("it only numbers the rows"),
-        false => Ok(rows.iter().filter_map(|&row| sheet.number(row, column)).collect()),
-    })
+    if !holds_numbers(sheet, column) {
+        return None;
+    }
+    if is_row_id(sheet, column) {
+        return Some(Err("it only numbers the rows"));
+    }
+    Some(Ok(rows.iter().filter_map(|&row| sheet.number(row, column)).collect()))
 }
 
 /// The training rows that profiles are made from. Those that are read in bulk are in the order of the file, which is
@@ -194,22 +197,17 @@ fn profiles(sheet: &Sheet, column: usize, rows: &Sample<'_>, hints: &Hints) -> F
         rows.by_hash.iter().map(|&row| sheet.text(row, column)).filter(|text| !text.is_empty());
     let first: Vec<&str> = first.take(MAX_DATES).collect();
     let Some(parts) = DatePart::all_of(&first, hints.date_order) else {
-        let are_phrases = || {
-            free_text::Wording::new(first.iter().copied()).is_some_and(|wording| wording.is_varied)
-        };
-        return match Profile::of_texts(name, texts) {
-            Ok(profile) => Ok(vec![profile]),
-            Err(_) if are_phrases() => Err(PHRASES),
-            Err(reason) => Err(reason),
-        };
+        return Profile::of_texts(name, texts).map(|profile| vec![profile]).map_err(|reason| {
+            let wording = free_text::Wording::new(first.iter().copied());
+            if wording.is_some_and(|wording| wording.is_varied) { PHRASES } else { reason }
+        });
     };
-    let profile = |part: DatePart| {
+    let mut profiles = Vec::new();
+    for part in parts {
         let numbers = texts.clone().filter_map(|text| part.read(text).flatten());
-        Profile::of_numbers(&part.name(name), numbers.collect())
-    };
-    Some(parts.into_iter().filter_map(profile).collect::<Vec<_>>())
-        .filter(|profiles| !profiles.is_empty())
-        .ok_or(CONSTANT)
+        profiles.extend(Profile::of_numbers(&part.name(name), numbers.collect()));
+    }
+    if profiles.is_empty() { Err(CONSTANT) } else { Ok(profiles) }
 }
 
 /// One input for numbers, or one for each of a few categories.
@@ -222,20 +220,19 @@ fn standardised(sheet: &Sheet, column: usize, rows: &[usize]) -> Fitted<Column> 
     if texts.len() > FEW_TEXTS || texts.len() * 2 > rows.len() {
         return Err(VARIED);
     }
-    let input = |text: &&str| {
-        let indicator = |&row: &usize| f64::from(u8::from(sheet.text(row, column) == *text));
-        Column::of(name, Some(text), &rows.iter().map(indicator).collect::<Vec<_>>())
-    };
-    let inputs: Vec<Column> = texts.iter().filter_map(input).collect();
+    let mut inputs = Vec::new();
+    for text in texts {
+        let indicator = rows.iter().map(|&row| f64::from(sheet.text(row, column) == text));
+        inputs.extend(Column::of(name, Some(text), &Vec::from_iter(indicator)));
+    }
     if inputs.is_empty() { Err(CONSTANT) } else { Ok(inputs) }
 }
 
 /// Whether a column is one of numbers, perhaps with odd cells, judged by all its rows.
 fn holds_numbers(sheet: &Sheet, column: usize) -> bool {
-    let has_number = |row: &usize| sheet.number(*row, column).is_some();
-    let is_odd = |row: &usize| !has_number(row) && !sheet.text(*row, column).is_empty();
-    let numbers = (0..sheet.rows()).filter(has_number);
-    let odd = (0..sheet.rows()).filter(is_odd);
+    let numbers = (0..sheet.rows()).filter(|&row| sheet.number(row, column).is_some());
+    let odd = (0..sheet.rows())
+        .filter(|&row| sheet.number(row, column).is_none() && !sheet.text(row, column).is_empty());
     let count = numbers.clone().count();
     if odd.clone().nth(count / RARE_TEXTS).is_none() {
         return true;

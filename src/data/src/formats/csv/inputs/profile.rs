@@ -80,10 +80,10 @@ impl Profile {
             return Err(super::CONSTANT);
         }
         let are_few = merged.len() <= FEW_TEXTS && merged.len() * 2 <= rows;
-        let is_kept = |category: &Category<'_>| {
+        let mut kept = Vec::from_iter(merged.into_values());
+        kept.retain(|category| {
             (are_few || category.rows >= MIN_ROWS) && category.spelling.len() <= MAX_TEXT_BYTES
-        };
-        let mut kept: Vec<_> = merged.into_values().filter(is_kept).collect();
+        });
         if kept.iter().map(|category| category.rows).sum::<usize>() * 10 < rows {
             return Err(super::VARIED);
         }

@@ -29,21 +29,30 @@ pub(in crate::formats::csv) fn of_columns(
     unused: &Unused,
 ) -> Vec<ColumnRole> {
     let sheet = &table.sheet;
+    if sheet.has_documents() {
+        return Vec::new();
+    }
     let by_column = BTreeMap::from_iter(
         Column::by_source(inputs).map(|own| (sheet.find(Column::source(own)), own)),
     );
-    let role = |column: usize| match by_column.get(&Some(column)) {
-        _ if table.is_target(column) => "the label".to_owned(),
-        Some(own) if own[0].is_free_text() => "free text".to_owned(),
-        Some(own) if own[0].text.is_some() => format!("categories ({})", own.len()),
-        Some(own) if Column::grouped(own).next().and_then(Column::date_part).is_some() => {
-            "dates".to_owned()
-        }
-        Some(_) => "numbers".to_owned(),
-        None => {
-            format!("left out: {}", unused.get(&column).unwrap_or(&"the model does not read it"))
-        }
-    };
-    let names = sheet.names().iter().enumerate().filter(|_| !sheet.has_documents());
-    names.map(|(column, name)| ColumnRole { name: name.clone(), role: role(column) }).collect()
+    let mut roles = Vec::new();
+    for (column, name) in sheet.names().iter().enumerate() {
+        let role = match by_column.get(&Some(column)) {
+            _ if table.is_target(column) => "the label".to_owned(),
+            Some(own) if own[0].is_free_text() => "free text".to_owned(),
+            Some(own) if own[0].text.is_some() => format!("categories ({})", own.len()),
+            Some(own) if Column::grouped(own).next().and_then(Column::date_part).is_some() => {
+                "dates".to_owned()
+            }
+            Some(_) => "numbers".to_owned(),
+            None => {
+                format!(
+                    "left out: {}",
+                    unused.get(&column).unwrap_or(&"the model does not read it")
+                )
+            }
+        };
+        roles.push(ColumnRole { name: name.clone(), role });
+    }
+    roles
 }

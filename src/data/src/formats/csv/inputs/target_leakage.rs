@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     column::Column,
-    formats::csv::rows::LabelledRows,
+    formats::csv::{rows::LabelledRows, sheet::Sheet},
     label::{Label, targets::Task},
     source::{hints::Hints, remark::Remark},
     split::order::Sample,
@@ -34,32 +34,12 @@ pub(in crate::formats::csv) fn remark(
     hints: &Hints,
 ) -> Option<Remark> {
     let rows = &train[..train.len().min(MAX_ROWS)];
-    let leaks = |column: &&[Column]| {
-        let Some(at) = sheet.find(Column::source(column)).filter(|_| rows.len() >= MIN_ROWS) else {
-            return false;
-        };
-        if hints.named_task() == Some(Task::Regression) {
-            let pair = |sample: &Sample<'_>| {
-                Some([sheet.number(sample.row, at)?, sheet.number(sample.row, *label)?])
-            };
-            let pairs = Vec::from_iter(rows.iter().filter_map(pair));
-            return pairs.len() * 2 > rows.len()
-                && correlation(&pairs).abs() >= LEAKING_CORRELATION;
-        }
-        let is_date = column[0].name != Column::source(column);
-        let cell = |row: usize| match (&column[0].text, sheet.text(row, at)) {
-            (Some(_), text) => Cell::Text(text),
-            (None, "") => Cell::Text(""),
-            (None, _) if is_date => Cell::Number(0.0),
-            (None, _) => sheet.number(row, at).map_or(Cell::Text(""), Cell::Number),
-        };
-        gives_label(
-            rows.iter()
-                .map(|sample| Labelled { cell: cell(sample.row), label: sample.label })
-                .collect(),
-        )
-    };
-    let found = Column::by_source(inputs).filter(leaks).take(MAX_NAMED);
+    if rows.len() < MIN_ROWS {
+        return None;
+    }
+    let found = Column::by_source(inputs)
+        .filter(|column| leaks(sheet, column, *label, rows, hints))
+        .take(MAX_NAMED);
     let names: Vec<_> = found.map(|column| shown(Column::source(column))).collect();
     let listed = names.join("` and `");
     let flags = names.join(",");
@@ -71,6 +51,35 @@ pub(in crate::formats::csv) fn remark(
         text: format!("{finding} (if new rows will not have {pronoun}, add --ignore {flags})"),
         plain: format!("{finding}, so the {} may be too high. {advice}", hints.score_name()),
     })
+}
+
+/// Whether the column behind these inputs gives the target of nearly all `rows`.
+fn leaks(
+    sheet: &Sheet,
+    column: &[Column],
+    label: usize,
+    rows: &[Sample<'_>],
+    hints: &Hints,
+) -> bool {
+    let Some(at) = sheet.find(Column::source(column)) else { return false };
+    if hints.named_task() == Some(Task::Regression) {
+        let pairs = Vec::from_iter(rows.iter().filter_map(|sample| {
+            Some([sheet.number(sample.row, at)?, sheet.number(sample.row, label)?])
+        }));
+        return pairs.len() * 2 > rows.len() && correlation(&pairs).abs() >= LEAKING_CORRELATION;
+    }
+    let is_date = column[0].name != Column::source(column);
+    let mut cells = Vec::new();
+    for &Sample { row, label, .. } in rows {
+        let cell = match (&column[0].text, sheet.text(row, at)) {
+            (Some(_), text) => Cell::Text(text),
+            (None, "") => Cell::Text(""),
+            (None, _) if is_date => Cell::Number(0.0),
+            (None, _) => sheet.number(row, at).map_or(Cell::Text(""), Cell::Number),
+        };
+        cells.push(Labelled { cell, label });
+    }
+    gives_label(cells)
 }
 
 /// Pearson's; NaN if either side is constant.

@@ -48,9 +48,12 @@ pub(in crate::formats::csv) fn choose(
             names.iter().map(|name| sheet.column(name)).collect::<Result<_, _>>()?
         }
         TextColumns::Detected | TextColumns::Required => {
-            let with_words = |column: usize| Some((detect(table, column, hints, remarks)?, column));
-            let mut found =
-                Vec::from_iter((0..sheet.names().len()).filter(is_free).filter_map(with_words));
+            let mut found = Vec::new();
+            for column in (0..sheet.names().len()).filter(is_free) {
+                if let Some(words) = detect(table, column, hints, remarks) {
+                    found.push((words, column));
+                }
+            }
             found.sort_by(|(one, _), (other, _)| other.total_cmp(one));
             found.into_iter().map(|(_, column)| column).take(MAX_TEXT_COLUMNS).collect()
         }
@@ -61,18 +64,20 @@ pub(in crate::formats::csv) fn choose(
         );
         return Err(sheet.error_at(None, None, reason));
     }
-    let name_of = |column: usize| {
+    let mut names = Vec::new();
+    for column in columns {
         let name = &sheet.names()[column];
         let reason = if !is_free(&column) {
             "it is the label, names groups or is ignored; leave it out of --text"
         } else if name.len() > MAX_NAME_BYTES {
             "its name is too long for --text; shorten it"
         } else {
-            return Ok(name.clone());
+            names.push(name.clone());
+            continue;
         };
-        Err(sheet.error_at(None, Some(column), reason.to_owned()))
-    };
-    columns.into_iter().map(name_of).collect()
+        return Err(sheet.error_at(None, Some(column), reason.to_owned()));
+    }
+    Ok(names)
 }
 
 /// The mean number of words in a column, if it is free text.
@@ -83,7 +88,10 @@ fn detect(
     remarks: &mut Vec<Remark>,
 ) -> Option<f64> {
     let sheet = &table.sheet;
-    let name = Some(&sheet.names()[column]).filter(|name| name.len() <= MAX_NAME_BYTES)?;
+    let name = &sheet.names()[column];
+    if name.len() > MAX_NAME_BYTES {
+        return None;
+    }
     if sheet.has_documents() {
         return announces_text(name).then_some(0.0);
     }
@@ -99,8 +107,14 @@ fn detect(
         && !announces_text(name)
         && has_fixed_sentences(table, column)
         && cells().all(|cell| cell.len() <= MAX_TEXT_BYTES);
-    remarks.extend(are_categories.then(|| Remark::Other(format!("the sentences in `{}` recur, so they are categories (--text COLUMN reads them as text)", shown(name)))));
-    (!are_categories).then_some(wording.mean)
+    if are_categories {
+        remarks.push(Remark::Other(format!(
+            "the sentences in `{}` recur, so they are categories (--text COLUMN reads them as text)",
+            shown(name)
+        )));
+        return None;
+    }
+    Some(wording.mean)
 }
 
 /// Without other columns, equal sentences are equal rows, which no reading can test on after it has trained on them.
@@ -114,13 +128,14 @@ pub(in crate::formats::csv) fn compared(
     texts: &[String],
     hints: &Hints,
 ) -> Vec<String> {
-    let is_fixed = |name: &str| {
-        hints.behaviour().splits_fixed_sentences
-            && table.sheet.find(name).is_some_and(|column| has_fixed_sentences(table, column))
-    };
-    texts
-        .iter()
-        .filter(|name| hints.group_by != Some(GroupBy::None) && !is_fixed(name))
-        .cloned()
-        .collect()
+    if hints.group_by == Some(GroupBy::None) {
+        return Vec::new();
+    }
+    let mut compared = texts.to_vec();
+    if hints.behaviour().splits_fixed_sentences {
+        compared.retain(|name| {
+            !table.sheet.find(name).is_some_and(|column| has_fixed_sentences(table, column))
+        });
+    }
+    compared
 }

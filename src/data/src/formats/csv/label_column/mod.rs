@@ -90,22 +90,25 @@ impl<'a> Candidates<'a> {
         let find =
             |name| sheet.column(name).or_else(|error| sheet.as_cells().numbered(name).ok_or(error));
         let named = named.map(find).transpose()?.map(|column| (column, ""));
-        let flags = hints.label_columns.iter().filter(|_| named.is_none()).map(|name| find(name));
-        let flags: Vec<usize> = flags.collect::<Result<_, _>>()?;
+        let flags: Vec<usize> = match named {
+            Some(_) => Vec::new(),
+            None => hints.label_columns.iter().map(|name| find(name)).collect::<Result<_, _>>()?,
+        };
         let named = named.or(flags.first().map(|column| (*column, "")));
         let taken: BTreeSet<usize> = Column::by_source(inputs)
             .filter_map(|column| sheet.find(Column::source(column)))
             .chain(flags.iter().copied())
             .collect();
-        let is_free = |column: &usize| {
+        let mut free = Vec::from_iter(0..sheet.names().len());
+        free.retain(|column| {
             !taken.contains(column) && sheet.cells(*column).any(|cell| !cell.is_empty())
-        };
-        let free: Vec<usize> = (0..sheet.names().len()).filter(is_free).collect();
+        });
         let declared = sheet.declared_label().filter(|column| free.contains(column));
         let declared = declared.map(|column| (column, "as the header says"));
-        let settled = named.or_else(|| of_model(sheet, &free, hints)).or(declared).or_else(|| {
-            by_name(sheet, &free).filter(|_| hints.named_task() != Some(Task::Regression))
-        });
+        let mut settled = named.or_else(|| of_model(sheet, &free, hints)).or(declared);
+        if settled.is_none() && hints.named_task() != Some(Task::Regression) {
+            settled = by_name(sheet, &free);
+        }
         let mut all = Self {
             sheet,
             hints,
@@ -206,7 +209,9 @@ impl<'a> Candidates<'a> {
             if !cells.is_flag(column) || set.clone().any(|row| is_labelled[row]) {
                 break;
             }
-            set.for_each(|row| is_labelled[row] = true);
+            for row in set {
+                is_labelled[row] = true;
+            }
             columns.push(column);
         }
         let labelled = is_labelled.into_iter().filter(|is_labelled| *is_labelled).count();
@@ -230,8 +235,11 @@ impl<'a> Candidates<'a> {
 
     pub(super) fn choose(mut self) -> Result<LabelChoice, DataError> {
         let sheet = self.sheet;
-        let named_flags = Some(std::mem::take(&mut self.flags)).filter(|flags| !flags.is_empty());
-        if let Some(flags) = named_flags.or_else(|| self.trailing_flags()) {
+        if !self.flags.is_empty() {
+            let flags = std::mem::take(&mut self.flags);
+            return Ok(self.with_flags(flags));
+        }
+        if let Some(flags) = self.trailing_flags() {
             return Ok(self.with_flags(flags));
         }
         let chosen = if self.settled.is_some() { self.settled } else { self.guess()? };
@@ -289,7 +297,6 @@ impl<'a> Candidates<'a> {
         let others = self.free.iter().copied();
         let of_classes =
             others.clone().filter(|column| holds_classes(sheet, *column)).take(MAX_RIVALS);
-        let is_named = |column: usize| may_name_label(&sheet.names()[column]);
         let rivals: Vec<usize> = if !holds_classes(sheet, chosen) {
             // The checks of the classes have better words for numbers.
             let is_unique = cells.values(chosen).len() == sheet.rows()
@@ -308,18 +315,18 @@ impl<'a> Candidates<'a> {
                     cells.some_rows().map(|row| (cells.cell(row, text), cells.cell(row, column))),
                 ) > 0.0
             };
-            let is_plausible = is_named(chosen) || follows_text(chosen);
+            let is_plausible = may_name_label(&sheet.names()[chosen]) || follows_text(chosen);
             // Flags that each follow the text are several labels, of which the last must not be learnt from the others.
-            let is_rival = |column: &usize| match is_plausible {
-                true => {
+            let rivals = Vec::from_iter(of_classes.filter(|&column| {
+                if is_plausible {
                     cells.is_flag(chosen)
-                        && cells.is_flag(*column)
-                        && *column + 1 == chosen
-                        && follows_text(*column)
+                        && cells.is_flag(column)
+                        && column + 1 == chosen
+                        && follows_text(column)
+                } else {
+                    may_name_label(&sheet.names()[column]) || follows_text(column)
                 }
-                false => is_named(*column) || follows_text(*column),
-            };
-            let rivals = Vec::from_iter(of_classes.filter(is_rival));
+            }));
             if rivals.is_empty() { rivals } else { [rivals, vec![chosen]].concat() }
         };
         if rivals.is_empty() {
@@ -331,12 +338,9 @@ impl<'a> Candidates<'a> {
         let doubt = format!("it is not clear which column is the label ({names})");
         let are_flags = rivals.iter().all(|column| cells.is_flag(*column));
         let multilabel = if are_flags { "; --task multilabel learns them all" } else { "" };
-        let is_measured = |column: usize| {
-            !is_id(&sheet.names()[column])
-                && cells.values(column).len() > MANY_LABELS
-                && cells.some_rows().any(|row| sheet.number(row, column).is_some())
-        };
-        if holds_classes(sheet, chosen) && self.free.iter().copied().any(is_measured) {
+        if holds_classes(sheet, chosen)
+            && self.free.iter().any(|&column| is_varied_number(sheet, column))
+        {
             return Ok(Some(Remark::Doubt(format!(
                 "{doubt}; the last is taken (--target chooses){multilabel}"
             ))));
@@ -344,6 +348,14 @@ impl<'a> Candidates<'a> {
         let advice = "name it with --target COLUMN, and --ignore those that new rows will lack";
         Err(sheet.error_at(None, None, format!("{doubt}; {advice}{multilabel}")))
     }
+}
+
+/// Whether a column has many different numbers, and no ids.
+fn is_varied_number(sheet: &Sheet, column: usize) -> bool {
+    let cells = sheet.as_cells();
+    !is_id(&sheet.names()[column])
+        && cells.values(column).len() > MANY_LABELS
+        && cells.some_rows().any(|row| sheet.number(row, column).is_some())
 }
 
 /// The column with the most free text.
@@ -361,31 +373,34 @@ fn is_text(sheet: &Sheet, column: usize) -> bool {
 /// The column with the name of a model's label, or with its classes.
 fn of_model(sheet: &Sheet, free: &[usize], hints: &Hints) -> Option<Choice> {
     let classes = NameIndex::new(&hints.classes);
-    let has_classes = |column: &usize| {
-        hints.expects_classes()
-            && !hints.classes.is_empty()
-            && sheet.as_cells().has_classes(*column, &classes)
-    };
-    let named = hints.label.as_deref().and_then(|name| sheet.find(name));
-    Some((named.or_else(|| free.iter().copied().rfind(has_classes))?, "as in training"))
+    let mut column = hints.label.as_deref().and_then(|name| sheet.find(name));
+    if column.is_none() && hints.expects_classes() && !hints.classes.is_empty() {
+        column =
+            free.iter().copied().rfind(|column| sheet.as_cells().has_classes(*column, &classes));
+    }
+    Some((column?, "as in training"))
 }
 
 fn by_name(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
-    // Next to `x`, numbers in `y` are coordinates, unless nothing else could be the label.
-    let is_coordinate = |column: usize| {
-        loose_name(&sheet.names()[column]) == "y"
-            && sheet.find("x").is_some()
-            && (0..sheet.rows()).any(|row| sheet.number(row, column).is_some())
-            && free.last().is_some_and(|last| holds_classes(sheet, *last))
-    };
     let ranked = free.iter().rev().filter_map(|&column| {
         let name = &sheet.names()[column];
-        let rank = label_rank(name).filter(|_| !is_coordinate(column))?;
+        let rank = label_rank(name)?;
+        if is_coordinate(sheet, column, free) {
+            return None;
+        }
         // A continuous `target` is chosen too, so that no other column is learnt by mistake.
         (rank == 0 || holds_classes(sheet, column)).then_some((rank, column))
     });
     let (_, column) = ranked.min_by_key(|(rank, _)| *rank)?;
     Some((column, if free.last() == Some(&column) { "the last column" } else { "by its name" }))
+}
+
+/// Next to `x`, numbers in `y` are coordinates, unless nothing else could be the label.
+fn is_coordinate(sheet: &Sheet, column: usize, free: &[usize]) -> bool {
+    loose_name(&sheet.names()[column]) == "y"
+        && sheet.find("x").is_some()
+        && (0..sheet.rows()).any(|row| sheet.number(row, column).is_some())
+        && free.last().is_some_and(|last| holds_classes(sheet, *last))
 }
 
 /// The last column; without a header, the first if only that can be a label. Free text is none.
@@ -420,18 +435,16 @@ fn holds_classes(sheet: &Sheet, column: usize) -> bool {
     let is_plain = |text: &&str| {
         text.bytes().all(|byte| byte.is_ascii_digit()) || !text.contains(char::is_numeric)
     };
-    let is_whole = |row| sheet.number(row, column).is_none_or(|number| number.fract() == 0.0);
     (2..=sheet.rows() / 2).contains(&texts.len())
-        && (texts.iter().all(is_plain) || (0..sheet.rows()).all(is_whole))
+        && (texts.iter().all(is_plain) || sheet.has_whole_numbers(column))
 }
 
 /// Whether a column has hundreds of different numbers that do not just number classes.
 fn is_measurement(sheet: &Sheet, column: usize) -> bool {
     let mut counts = BTreeMap::<&str, usize>::new();
-    sheet
-        .cells(column)
-        .filter(|cell| !is_missing(cell))
-        .for_each(|cell| *counts.entry(cell).or_default() += 1);
+    for cell in sheet.cells(column).filter(|cell| !is_missing(cell)) {
+        *counts.entry(cell).or_default() += 1;
+    }
     counts.len() > MANY_NUMBERS
         && quantity_refusal(
             "",

@@ -68,7 +68,9 @@ pub(super) fn encode(
     let Scanned { rows, mut identities, labels, lines, are_tests, texts, sketches } =
         scan.finish(remarks);
     let grouped = similar_texts::join_similar(&mut identities.by_row, &sketches);
-    remarks.extend(grouped.filter(|_| !tables.has_own_split()));
+    if !tables.has_own_split() {
+        remarks.extend(grouped);
+    }
     remarks.extend(learnt.classes().into_iter().flat_map(|classes| class_remarks(&classes.names)));
 
     let by_row = &identities.by_row;
@@ -131,7 +133,9 @@ fn scan_all(
     scan.collector = job.collector()?;
     let label_cells = scan.add(&tables.first, job.subject(), job.compared_texts, remarks, watch)?;
     let first_count = scan.count();
-    if let Some(test) = tables.test.as_ref().filter(|_| scan.collector.is_some()) {
+    if scan.collector.is_some()
+        && let Some(test) = &tables.test
+    {
         scan.add(test, None, job.compared_texts, remarks, watch)?;
     }
     if let Some(collector) = scan.collector.take() {
@@ -167,14 +171,15 @@ fn fit(
     remarks: &mut Vec<Remark>,
 ) -> Result<Inputs, Refusal> {
     let first @ LabelledRows { sheet, column, rows, .. } = &job.tables.first;
-    let classes = || Classes::of(sheet, *column, rows, sheet.all_rows(), 1, job.hints);
-    let classes = job.tables.form.is_none().then(classes).transpose()?;
-    let held_out = if job.tables.has_own_split() { 0 } else { threshold(job.reading.share()) };
-    let is_trained = |sample: &Sample<'_>| {
-        of_sample.identities.by_row[sample.row].group >= held_out && !first.is_test(sample.row)
+    let classes = match job.tables.form {
+        None => Some(Classes::of(sheet, *column, rows, sheet.all_rows(), 1, job.hints)?),
+        Some(_) => None,
     };
-    let (train, test): (Vec<_>, Vec<_>) =
-        interleave(first.samples(classes.as_ref())?).into_iter().partition(is_trained);
+    let held_out = if job.tables.has_own_split() { 0 } else { threshold(job.reading.share()) };
+    let samples = interleave(first.samples(classes.as_ref())?);
+    let (train, test): (Vec<_>, Vec<_>) = samples.into_iter().partition(|sample| {
+        of_sample.identities.by_row[sample.row].group >= held_out && !first.is_test(sample.row)
+    });
     if job.reading.table.is_empty() && sheet.is_sample() {
         let count = thousands(train.len() as u64);
         remarks.push(Remark::Other(format!(

@@ -27,22 +27,25 @@ impl Numbers {
     pub(crate) fn of(table: &Parsed, sizes: &[(usize, f64)], watch: &mut Watch<'_>) -> Vec<Self> {
         let rows = table.samples.len();
         let columns = table.header.len();
-        let cells = |column| table.samples.iter().map(move |row| table.records.cell(*row, column));
         let groups = columns.div_ceil(GROUP);
         let of_group = |at: usize| survey(table, at * GROUP..columns.min((at + 1) * GROUP));
         let mut report = |at| watch(SPLIT + (NUMBERS_READ - SPLIT) * (at + 1) / groups, WHOLE);
         let found = threads::map(groups, rows * columns, of_group, &mut report);
-        let (mut notations, values): (Vec<_>, Vec<_>) = found.into_iter().flatten().unzip();
-        table.numeric.iter().for_each(|column| notations[*column].use_point());
+        let (mut notations, values): (Vec<Notation>, Vec<_>) = found.into_iter().flatten().unzip();
+        for column in &table.numeric {
+            notations[*column].use_point();
+        }
         Notation::resolve(&mut notations, table.separator);
         for &(column, size) in sizes {
-            notations[column].fit(cells(column), size);
+            let cells = table.samples.iter().map(|row| table.records.cell(*row, column));
+            notations[column].fit(cells, size);
         }
-        let settle = |(column, (notation, mut values)): (usize, (Notation, Vec<f64>))| {
+        let mut all = Vec::new();
+        for (column, (notation, mut values)) in notations.into_iter().zip(values).enumerate() {
             notation.complete(|row| table.records.cell(table.samples[row], column), &mut values);
-            Self { notation, values }
-        };
-        notations.into_iter().zip(values).enumerate().map(settle).collect()
+            all.push(Self { notation, values });
+        }
+        all
     }
 
     /// The numbers of other rows of the same file.
@@ -71,7 +74,7 @@ impl Numbers {
     #[inline]
     pub(crate) fn at<'a>(&self, row: usize, cell: impl FnOnce() -> &'a str) -> Option<f64> {
         match self.values.get(row) {
-            Some(value) => Some(*value).filter(|value| !value.is_nan()),
+            Some(value) => (!value.is_nan()).then_some(*value),
             None => self.notation.read(cell()),
         }
     }
@@ -80,10 +83,12 @@ impl Numbers {
 /// The notation that each of these columns has on its own, and the first readings of its cells.
 fn survey(table: &Parsed, columns: Range<usize>) -> Vec<(Notation, Vec<f64>)> {
     let rows = table.samples.len();
-    let room =
-        |column: usize| memory::reserved(rows).ok().filter(|_| (column + 1) * rows <= MAX_KEPT);
-    let mut found: Vec<_> =
-        columns.clone().map(|column| (Evidence::default(), room(column))).collect();
+    let mut found = Vec::new();
+    for column in columns.clone() {
+        let is_kept = (column + 1) * rows <= MAX_KEPT;
+        let values = if is_kept { memory::reserved(rows).ok() } else { None };
+        found.push((Evidence::default(), values));
+    }
     for &row in table.samples.iter() {
         for (column, (seen, values)) in columns.clone().zip(&mut found) {
             let value = seen.see(table.records.cell(row, column));

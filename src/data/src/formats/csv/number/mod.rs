@@ -80,7 +80,7 @@ impl<'a> Numeral<'a> {
         let end = rest.find(|letter| !is_part(letter)).unwrap_or(rest.len());
         let (digits, rest) = rest.split_at(rest[..end].trim_end_matches(GROUPING).len());
         let (exponent, after) = rest.split_at(exponent_length(rest));
-        let bracketed = after.strip_suffix(')').filter(|_| before.contains('('));
+        let bracketed = if before.contains('(') { after.strip_suffix(')') } else { None };
         let dashed = after.strip_suffix(MINUS);
         // `12,-` is a round price, and `12-` a negative number.
         let is_negative = before.contains(MINUS)

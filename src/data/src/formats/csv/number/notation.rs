@@ -91,14 +91,12 @@ impl Notation {
         let unit = unit.filter(|(_, count)| count * 3 >= numbers);
         let unit = unit.map(|(unit, _)| unit.to_owned()).unwrap_or_default();
         let is_proven = commas + points > 0;
-        let proven = is_proven.then_some(if commas > points { Mark::Comma } else { Mark::Point });
-        let mark = proven.or_else(|| {
-            example
-                .filter(|_| are_thousands(whole, two_readings))
-                .map(|digits| mark_in(digits).other())
-        });
-        let ambiguous = example.filter(|_| mark.is_none()).map(str::to_owned);
-        Self { mark: mark.unwrap_or(Mark::Point), unit, is_proven, ambiguous, doubtful, has_others }
+        let (mark, ambiguous) = match example {
+            _ if is_proven => (if commas > points { Mark::Comma } else { Mark::Point }, None),
+            Some(digits) if are_thousands(whole, two_readings) => (mark_in(digits).other(), None),
+            _ => (Mark::Point, example.map(str::to_owned)),
+        };
+        Self { mark, unit, is_proven, ambiguous, doubtful, has_others }
     }
 
     pub(crate) fn is_percent(&self) -> bool {
@@ -115,9 +113,11 @@ impl Notation {
     pub(crate) fn complete<'a>(&self, cell: impl Fn(usize) -> &'a str, values: &mut [f64]) {
         let has_thousands = self.doubtful[self.mark.other() as usize];
         if has_thousands || self.has_others {
-            let open =
-                values.iter_mut().enumerate().filter(|(_, value)| has_thousands || value.is_nan());
-            open.for_each(|(row, value)| *value = self.read(cell(row)).unwrap_or(f64::NAN));
+            for (row, value) in values.iter_mut().enumerate() {
+                if has_thousands || value.is_nan() {
+                    *value = self.read(cell(row)).unwrap_or(f64::NAN);
+                }
+            }
         }
     }
 
@@ -150,17 +150,20 @@ impl Notation {
     /// The number in a cell, with the other decimal mark as a fallback.
     pub(crate) fn read(&self, cell: &str) -> Option<f64> {
         if let Some(Plain { value, mark, grouped }) = Plain::of(cell) {
-            return Some(grouped.filter(|_| mark != Some(self.mark)).unwrap_or(value));
+            return Some(if mark == Some(self.mark) { value } else { grouped.unwrap_or(value) });
         }
-        let fits = |unit: &str| unit.is_empty() || singular(unit).eq_ignore_ascii_case(&self.unit);
-        let written = Numeral::of(cell).filter(|numeral| fits(numeral.unit))?;
+        let written = Numeral::of(cell)?;
+        if !written.unit.is_empty() && !singular(written.unit).eq_ignore_ascii_case(&self.unit) {
+            return None;
+        }
         written.value(self.mark).or_else(|| written.value(self.mark.other()))
     }
 
     /// A cell whose value was guessed, unless the guess is the obvious one.
     pub(crate) fn guess(&self) -> Option<(&str, f64)> {
         let cell = self.ambiguous.as_deref()?;
-        Some((cell, self.read(cell)?)).filter(|(cell, value)| cell.parse() != Ok(*value))
+        let value = self.read(cell)?;
+        (cell.parse() != Ok(value)).then_some((cell, value))
     }
 }
 

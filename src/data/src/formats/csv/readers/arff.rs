@@ -57,10 +57,12 @@ pub(super) fn parse(
     // Models of earlier versions know the columns by their numbers.
     let is_numbered = expected.are_numbered
         && attributes.iter().all(|attribute| attribute.name.parse::<usize>().is_err());
-    let name = |attribute: &Attribute<'_>| {
-        if is_numbered { String::new() } else { attribute.name.trim().to_owned() }
+    let header = if is_numbered {
+        vec![String::new(); attributes.len()]
+    } else {
+        attributes.iter().map(|attribute| attribute.name.trim().to_owned()).collect()
     };
-    let mut parsed = Parsed::of_rows(attributes.iter().map(name).collect(), records, b',');
+    let mut parsed = Parsed::of_rows(header, records, b',');
     parsed.numeric = (0..attributes.len()).collect();
     Ok(parsed)
 }
@@ -142,10 +144,12 @@ fn sparse_row<'a>(
 /// Takes a quoted value from `rest`, or a bare one up to its end or a comment. A bare `?` is empty.
 fn value<'a>(rest: &mut &'a str, is_end: impl Fn(char) -> bool) -> Cow<'a, str> {
     let text = rest.trim_start();
-    if let Some(quote) = text.chars().next().filter(|letter| matches!(letter, '\'' | '"')) {
+    if let Some(quote @ ('\'' | '"')) = text.chars().next() {
         let mut letters = text[1..].chars();
         let mut value = String::new();
-        while let Some(letter) = letters.next().filter(|letter| *letter != quote) {
+        while let Some(letter) = letters.next()
+            && letter != quote
+        {
             value.extend(match letter {
                 '\\' => letters.next().map(unescaped),
                 _ => Some(letter),
@@ -164,7 +168,8 @@ fn value<'a>(rest: &mut &'a str, is_end: impl Fn(char) -> bool) -> Cow<'a, str> 
     let comment = signs.find(|at| *at > 0 && !is_percent(*at));
     let bare = &bare[..comment.unwrap_or(bare.len())];
     *rest = &text[bare.len()..];
-    Cow::Borrowed(Some(bare.trim_end()).filter(|value| *value != "?").unwrap_or_default())
+    let value = bare.trim_end();
+    Cow::Borrowed(if value == "?" { "" } else { value })
 }
 
 fn unescaped(letter: char) -> char {

@@ -176,8 +176,11 @@ impl<'a> Grid<'a> {
             let mut row: BTreeMap<usize, &str> = own.collect();
             let is_title = row.len() == 1;
             while let Some(merge) = merges.pop_if(|merge| *merge.lines.start() <= line) {
-                let value = row.get(merge.columns.start()).filter(|_| *merge.lines.start() == line);
-                open.extend(value.map(|value| (merge, *value)));
+                if *merge.lines.start() == line
+                    && let Some(value) = row.get(merge.columns.start())
+                {
+                    open.push((merge, *value));
+                }
             }
             open.retain(|(merge, _)| merge.lines.contains(&line));
             // Merges do not overlap, so a row has no more merged cells than columns.
@@ -206,7 +209,9 @@ impl<'a> Grid<'a> {
         let mut records = Records::default();
         let mut row = vec![""; MAX_PIXELS];
         for (line, cells) in self.lines() {
-            cells.for_each(|cell| row[self.cells[cell].column as usize] = self.text(cell));
+            for cell in cells {
+                row[self.cells[cell].column as usize] = self.text(cell);
+            }
             records.push_row(line, columns.iter().map(|column| std::mem::take(&mut row[*column])));
         }
         Ok(records)

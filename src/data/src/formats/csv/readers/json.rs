@@ -38,12 +38,12 @@ const FLAT_ROWS: &str = "write one flat object for each row, as pandas does with
 /// Whether a text begins as JSON does. A header such as `[mm],[kg]` does not.
 pub(super) fn is_json(text: &str) -> bool {
     let text = text.trim_start();
-    let first_line = || text.lines().next().unwrap_or_default();
     match text.split_at_checked(1) {
         Some(("{", rest)) => rest.trim_start().starts_with(['"', '}']),
         Some(("[", rest)) => {
             rest.trim_start().starts_with(['{', '['])
-                || serde_json::from_str::<&RawValue>(first_line()).is_ok()
+                || serde_json::from_str::<&RawValue>(text.lines().next().unwrap_or_default())
+                    .is_ok()
         }
         _ => false,
     }
@@ -72,9 +72,10 @@ pub(super) fn parse(
     let mut counted_to = 0;
     for value in serde_json::Deserializer::from_str(text).into_iter::<&RawValue>() {
         let value = value.map_err(invalid)?;
-        let rows = match value.get().starts_with('[') {
-            true => serde_json::from_str::<Parts<'_>>(value.get()).map_err(invalid)?.0,
-            false => vec![value],
+        let rows = if value.get().starts_with('[') {
+            serde_json::from_str::<Parts<'_>>(value.get()).map_err(invalid)?.0
+        } else {
+            vec![value]
         };
         for row in rows.into_iter().map(RawValue::get) {
             // Raw values are slices of the text.
@@ -241,7 +242,9 @@ impl<'a> Objects<'a> {
         });
         let is_wrapped =
             self.order.is_empty() || self.rows == 1 && !expected.is_question && !expected.is_list;
-        if let Some(name) = needed.or(nested.first().filter(|_| is_wrapped)) {
+        if let Some(name) = needed.or(nested.first())
+            && (needed.is_some() || is_wrapped)
+        {
             let may_be_labels =
                 needed.is_some() && expected.task.is_classification() && !expected.is_question;
             let advice = if may_be_labels {
@@ -259,11 +262,11 @@ impl<'a> Objects<'a> {
         let header = self.order.iter().map(name).collect();
         let mut parsed = Parsed::of_rows(header, self.grid.records(&self.order)?, b',');
         parsed.numeric = self.grid.numeric(&self.order);
-        parsed.remarks.extend((!nested.is_empty()).then(|| {
+        if !nested.is_empty() {
             let keys = counted(nested.len(), "key");
             let names = listed_names(&nested);
-            format!("{keys} with JSON lists or objects left out: {names}")
-        }));
+            parsed.remarks.push(format!("{keys} with JSON lists or objects left out: {names}"));
+        }
         Ok(parsed)
     }
 }
@@ -271,9 +274,10 @@ impl<'a> Objects<'a> {
 /// The text of a JSON string. One with an escape that stands for no character stays as it is written.
 fn unquoted(string: &str) -> Cow<'_, str> {
     let inner = string.get(1..string.len().saturating_sub(1)).unwrap_or_default();
-    match inner.contains('\\') {
-        true => serde_json::from_str::<String>(string).map_or(Cow::Borrowed(inner), Cow::Owned),
-        false => Cow::Borrowed(inner),
+    if inner.contains('\\') {
+        serde_json::from_str::<String>(string).map_or(Cow::Borrowed(inner), Cow::Owned)
+    } else {
+        Cow::Borrowed(inner)
     }
 }
 

@@ -231,11 +231,12 @@ impl LongFile {
             watch(SPLIT.min(rows / length.lines.div_ceil(SPLIT).max(1)), WHOLE);
             if rows > max_rows { Err(too_many_rows(path)) } else { Ok(()) }
         })?;
+        if !is_long(all_records.max(rows + 1).max(empty_records)) {
+            return Ok(None);
+        }
+        let Some(last) = last else { return Ok(None) };
         let samples = Selection::from_records(&sample, |_| None);
-        let last = last.filter(|_| is_long(all_records.max(rows + 1).max(empty_records)));
-        Ok(last.map(|last| {
-            (Self { rows, left_out, ..long }, Parsed { records: sample, samples, ..last })
-        }))
+        Ok(Some((Self { rows, left_out, ..long }, Parsed { records: sample, samples, ..last })))
     }
 
     /// `None` if it is neither Parquet nor CSV.
@@ -288,10 +289,12 @@ impl LongFile {
     ) -> Result<(), E> {
         let mut rows =
             if self.expected.is_question { Rows::Filled } else { Rows::Chosen(is_wanted) };
-        let mut joiner = None;
+        let mut joiner: Option<Joiner> = None;
         for file in self.table.shards() {
             let path = file.path();
-            joiner.iter_mut().for_each(Joiner::begin_shard);
+            if let Some(joiner) = &mut joiner {
+                joiner.begin_shard();
+            }
             let mut each = |block: Parsed| {
                 each(joiner.get_or_insert_with(|| Joiner::new(&block)).adapt(block, path)?)
             };

@@ -86,12 +86,12 @@ pub(super) fn parse(
         named_lines::parse_fasttext(&text)
     } else {
         let (records, syntax) = dialect::split(file, &text, expected, watch)?;
-        match orange::Header::of(&records, syntax.separator).filter(|_| !is_only_csv) {
-            Some(header) => header.parse(&records, &BTreeSet::new(), expected),
-            None if expected.is_list && !b",;|\t".contains(&syntax.separator) => {
+        match orange::Header::of(&records, syntax.separator) {
+            Some(header) if !is_only_csv => header.parse(&records, &BTreeSet::new(), expected),
+            _ if expected.is_list && !b",;|\t".contains(&syntax.separator) => {
                 named_lines::parse(&text, expected.task)
             }
-            None => dialect::arrange(records, syntax.width, syntax.separator, expected),
+            _ => dialect::arrange(records, syntax.width, syntax.separator, expected),
         }
     };
     parsed.remarks.splice(..0, remark);

@@ -50,10 +50,10 @@ pub(super) struct Header {
 
 impl Header {
     pub(super) fn of(records: &Records, separator: u8) -> Option<Self> {
-        let has_rows = records.count() > 1;
-        has_rows.then(|| {
-            Self::in_rows(records, separator).or_else(|| Self::in_names(records, separator))
-        })?
+        if records.count() < 2 {
+            return None;
+        }
+        Self::in_rows(records, separator).or_else(|| Self::in_names(records, separator))
     }
 
     fn in_rows(records: &Records, separator: u8) -> Option<Self> {
@@ -71,8 +71,8 @@ impl Header {
         let types = cells(types);
         let flags = cells(flags);
         let roles: Vec<Role> = flags.iter().map(|cell| role(cell)).collect::<Option<_>>()?;
-        let is_spelt = |cell: &&str| ["continuous", "discrete"].contains(cell);
-        let has_words = flags.contains(&"class") || types.iter().any(is_spelt);
+        let has_words = flags.contains(&"class")
+            || types.iter().any(|cell| ["continuous", "discrete"].contains(cell));
         // A list of values stands for `discrete`. Without those words, one with brackets is more likely a unit.
         let is_list = |cell: &str| cell.contains(' ') && (has_words || !cell.contains(['(', '[']));
         let is_type = |cell: &&str| TYPES.contains(cell) || is_list(cell);
@@ -84,31 +84,19 @@ impl Header {
             && (types.contains(&"string")
                 || flags.iter().any(|flag| flag.is_empty() || flag.contains('=')))
             && !records.cells(0).all(Numeral::is_number);
-        let column = |((name, role), kind): ((&str, Role), &&str)| {
+        if !is_header {
+            return None;
+        }
+        let mut columns = Vec::new();
+        for ((name, role), kind) in records.cells(0).zip(roles).zip(&types) {
             let is_text = role == Role::Input && ["s", "string", "text", "basket"].contains(kind);
-            (name.to_owned(), if is_text { Role::Meta } else { role })
-        };
-        let columns = records.cells(0).zip(roles).zip(&types).map(column).collect();
-        is_header.then_some(Self { columns, rows, separator })
+            columns.push((name.to_owned(), if is_text { Role::Meta } else { role }));
+        }
+        Some(Self { columns, rows, separator })
     }
 
     fn in_names(records: &Records, separator: u8) -> Option<Self> {
-        let column = |cell: &str| {
-            let is_marks = |marks: &str| {
-                (1..=2).contains(&marks.len())
-                    && marks.chars().all(|mark| "cmiwCDST".contains(mark))
-            };
-            match cell.split_once('#').filter(|(marks, name)| is_marks(marks) && !name.is_empty()) {
-                Some((marks, name)) if marks.contains('c') => (name.to_owned(), Role::Class),
-                Some((marks, name)) if marks.contains(['i', 'w']) => {
-                    (name.to_owned(), Role::Unused)
-                }
-                Some((marks, name)) if marks.contains(['m', 'S']) => (name.to_owned(), Role::Meta),
-                Some((_, name)) => (name.to_owned(), Role::Input),
-                None => (cell.to_owned(), Role::Input),
-            }
-        };
-        let columns: Vec<_> = records.cells(0).map(column).collect();
+        let columns: Vec<_> = records.cells(0).map(name_and_role).collect();
         let has_class = columns.iter().any(|(_, role)| *role == Role::Class);
         has_class.then_some(Self { columns, rows: 1, separator })
     }
@@ -159,13 +147,34 @@ impl Header {
             kept.push(name);
         }
         let mut parsed = Parsed { label, numeric, ..Parsed::of_rows(kept, rows, self.separator) };
-        parsed.remarks.extend((!left.is_empty()).then(|| {
+        if !left.is_empty() {
             let columns = counted(left.len(), "column");
             let names = listed_names(&left);
-            format!("{columns} left out as the header says: {names}")
-        }));
+            parsed.remarks.push(format!("{columns} left out as the header says: {names}"));
+        }
         parsed
     }
+}
+
+/// Reads a header such as `cD#species`.
+fn name_and_role(cell: &str) -> (String, Role) {
+    if let Some((marks, name)) = cell.split_once('#')
+        && (1..=2).contains(&marks.len())
+        && marks.chars().all(|mark| "cmiwCDST".contains(mark))
+        && !name.is_empty()
+    {
+        let role = if marks.contains('c') {
+            Role::Class
+        } else if marks.contains(['i', 'w']) {
+            Role::Unused
+        } else if marks.contains(['m', 'S']) {
+            Role::Meta
+        } else {
+            Role::Input
+        };
+        return (name.to_owned(), role);
+    }
+    (cell.to_owned(), Role::Input)
 }
 
 /// `None` if the cell is not a list of flags. A word with `=` is a note on the column.

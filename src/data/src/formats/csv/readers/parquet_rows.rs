@@ -65,11 +65,13 @@ pub(super) fn each_block<E: From<DataError>>(
     thread::scope(|scope| {
         let (sender, blocks) = mpsc::sync_channel(1);
         // There is no error if `each` has failed, and takes no more.
-        let mut send_full =
-            move |records: &mut Records| match size_of(records).bytes() < block_bytes as u64 {
-                true => Ok(()),
-                false => sender.send(take(records)).map_err(|_| None::<DataError>),
-            };
+        let mut send_full = move |records: &mut Records| {
+            if size_of(records).bytes() < block_bytes as u64 {
+                Ok(())
+            } else {
+                sender.send(take(records)).map_err(|_| None::<DataError>)
+            }
+        };
         let decoder = scope.spawn(move || read(file, parquet, rows, &mut send_full));
         blocks.into_iter().try_for_each(|records| each(table_of(parquet, records)))?;
         match decoder.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)) {
@@ -95,24 +97,30 @@ fn read<E: From<DataError>>(
     };
     let mut line = 0;
     let read = parquet.each_row(&mut is_wanted, &mut |row, cells| {
-        (line..row).for_each(|skipped| records.push_changed(skipped + 1, empty()));
+        for skipped in line..row {
+            records.push_changed(skipped + 1, empty());
+        }
         line = row + 1;
-        match keeps_empty {
-            true => records.push_changed(line, cells.iter().copied()),
-            false => records.push_row(line, cells.iter().copied()),
+        if keeps_empty {
+            records.push_changed(line, cells.iter().copied())
+        } else {
+            records.push_row(line, cells.iter().copied())
         }
         outcome = after_row(&mut records);
         outcome.is_ok()
     });
     read.map_err(refusal(file))?;
     outcome?;
-    (line..parquet.rows()).for_each(|skipped| records.push_changed(skipped + 1, empty()));
+    for skipped in line..parquet.rows() {
+        records.push_changed(skipped + 1, empty());
+    }
     Ok(records)
 }
 
 fn table_of(parquet: &ParquetFile, records: Records) -> Parsed {
     let header = parquet.names().iter().map(|name| name.trim().to_owned()).collect();
-    let unread = Some(parquet.unread_columns()).filter(|names| !names.is_empty()).map(|names| {
+    let names = parquet.unread_columns();
+    let unread = (!names.is_empty()).then(|| {
         format!(
             "{} of an index, or of nested or binary values, left out: {}",
             counted(names.len(), "column"),

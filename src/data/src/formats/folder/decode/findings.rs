@@ -81,7 +81,9 @@ impl Findings {
 
     pub(super) fn seen(&self) -> Seen {
         let mut all = Seen::default();
-        self.originals().for_each(|file| all.add(file.seen));
+        for file in self.originals() {
+            all.add(file.seen);
+        }
         all
     }
 

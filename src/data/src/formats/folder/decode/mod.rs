@@ -73,7 +73,9 @@ impl Pass<'_> {
         let assumed =
             hints.tones.unwrap_or(Tones { fast_decode: hints.fast_decode, ..Tones::default() });
         let mut findings = self.decode_all(assumed, &resizes, watch)?;
-        remarks.extend(resizes.load(Ordering::Relaxed).then_some(Remark::Resized));
+        if resizes.load(Ordering::Relaxed) {
+            remarks.push(Remark::Resized);
+        }
         let tones = hints.tones.unwrap_or_else(|| Tones {
             fast_decode: hints.fast_decode && findings.originals().any(Original::suits_fast_decode),
             ..findings.seen().tones()

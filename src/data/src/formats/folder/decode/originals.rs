@@ -52,26 +52,22 @@ impl Work for Framing<'_> {
     fn without_file(&self, row: usize) -> Option<Self::Output> {
         let PhotoFiles { files, workspace, tones, by_row, .. } = self.set;
         let (hash, original) = by_row[row]?;
-        let from_unchanged = || {
-            let stored = Stored::find(&workspace.previews, &files.state(row), Target::AsIs, *tones)
-                .filter(|stored| stored.hash == hash)?;
-            let photo = stored.picture.resized(Target::Photo(self.frame))?;
-            Some(photo.pixels.repeat(3 / photo.dims.channels))
-        };
-        kept_photo(&hash, original, self.frame, *tones, &workspace.photos)
-            .or_else(from_unchanged)
-            .map(Ok)
+        if let Some(photo) = kept_photo(&hash, original, self.frame, *tones, &workspace.photos) {
+            return Some(Ok(photo));
+        }
+        let stored = Stored::find(&workspace.previews, &files.state(row), Target::AsIs, *tones)
+            .filter(|stored| stored.hash == hash)?;
+        let photo = stored.picture.resized(Target::Photo(self.frame))?;
+        Some(Ok(photo.pixels.repeat(3 / photo.dims.channels)))
     }
 
     fn with_file(&self, row: usize, bytes: &FileBytes) -> Self::Output {
-        let is_same = |bytes: &&Vec<u8>| {
-            self.set.by_row[row].is_some_and(|(hash, _)| blake3::hash(bytes) == hash)
-        };
-        photo(
-            bytes.as_ref().ok().filter(is_same).ok_or(ImageFlaw::VANISHED)?,
-            self.set.tones,
-            self.frame,
-        )
+        match (bytes, self.set.by_row[row]) {
+            (Ok(bytes), Some((hash, _))) if blake3::hash(bytes) == hash => {
+                photo(bytes, self.set.tones, self.frame)
+            }
+            _ => Err(ImageFlaw::VANISHED),
+        }
     }
 }
 

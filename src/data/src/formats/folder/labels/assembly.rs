@@ -50,7 +50,7 @@ pub(super) fn assemble(
     let test = present.last().copied();
     // A test split alone is all there is to train on, but for an evaluation it stays what it is.
     let is_tested_only = test_only && train != Some(Split::Train);
-    let train = train.filter(|_| !is_tested_only);
+    let train = if is_tested_only { None } else { train };
     let test = test.filter(|test| Some(*test) != train);
     let classes = all_classes(tree, &labels, [train, test], test_only)?;
     let by_name = NameIndex::new(&Vec::from_iter(classes.iter().map(|name| composed(name))));
@@ -78,7 +78,9 @@ pub(super) fn assemble(
             }
         }
     }
-    (labels.lists..lists.len()).for_each(|_| left.count(&format!("not {noun}s")));
+    for _ in labels.lists..lists.len() {
+        left.count(&format!("not {noun}s"));
+    }
     let prefixes = splits.each_mut().map(|images| take_folder(images));
     let folders: Vec<_> =
         unlabelled.iter().flatten().map(|folder| format!("{}/", shown(folder))).collect();
@@ -87,7 +89,7 @@ pub(super) fn assemble(
         _ => "those that are marked so".to_owned(),
     });
     let remarks = [
-        Some(labels.remarks.join("; ")).filter(|remarks| !remarks.is_empty()),
+        (!labels.remarks.is_empty()).then(|| labels.remarks.join("; ")),
         tested.map(|those| format!("the test {noun}s are {those}")),
         (!folders.is_empty())
             .then(|| format!("{noun}s without a label are in {}", listed(folders.into_iter()))),
@@ -187,6 +189,8 @@ fn classes(
 /// Takes the folder that the images share from their names, and returns it.
 fn take_folder(images: &mut [ListedFile]) -> String {
     let folder = common_folder(images.iter().map(|image| &image.name[..])).to_vec();
-    images.iter_mut().for_each(|image| drop(image.name.drain(..folder.len())));
+    for image in images {
+        image.name.drain(..folder.len());
+    }
     shown_bytes(&folder)
 }

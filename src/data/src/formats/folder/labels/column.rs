@@ -80,12 +80,13 @@ impl Rows<'_> {
 
     /// The columns that may have labels.
     pub(super) fn others(&self) -> Vec<usize> {
-        let is_used = |at: &usize| {
-            *at != self.names
-                && Some(*at) != self.split_column
-                && self.table.column(*at).any(|cell| !cell.is_empty())
-        };
-        (0..self.header.len()).filter(is_used).collect()
+        let mut columns = Vec::from_iter(0..self.header.len());
+        columns.retain(|&at| {
+            at != self.names
+                && Some(at) != self.split_column
+                && self.table.column(at).any(|cell| !cell.is_empty())
+        });
+        columns
     }
 
     pub(super) fn labels(&self) -> Result<Column, LabelError> {
@@ -112,11 +113,11 @@ impl Rows<'_> {
         if flags.len() > 1 && are_classes {
             return self.one_hot(&flags);
         }
-        let may_be = |at: &usize| match best {
+        let mut candidates = others.clone();
+        candidates.retain(|at| match best {
             Some(_) => list_rank(&self.header[*at]) == best,
             None => self.could_be_classes(*at, others.len() == 1),
-        };
-        let mut candidates: Vec<usize> = others.iter().copied().filter(may_be).collect();
+        });
         let is_named = |at: &usize| may_name_label(&self.header[*at]);
         if self.hints.behaviour().weighs_label_columns && candidates.iter().any(is_named) {
             candidates.retain(is_named);
@@ -175,8 +176,10 @@ impl Rows<'_> {
             *counts.entry(label.clone()).or_default() += 1;
         }
         // Numbers without a header are the classes of a research set.
-        let header = Some(&self.header[column]).filter(|header| !header.is_empty());
-        if let Some(reason) = header.and_then(|header| quantity_refusal(header, &counts)) {
+        let header = &self.header[column];
+        if !header.is_empty()
+            && let Some(reason) = quantity_refusal(header, &counts)
+        {
             return Err(error(format!("has no classes in {name}: {reason}")));
         }
         let are_tags = words(&self.header[column]) == ["tags"];
@@ -188,18 +191,20 @@ impl Rows<'_> {
 
     fn one_hot(&self, flags: &[usize]) -> Result<Column, LabelError> {
         let one_hot = OneHot::new(self.header, flags);
-        let label = |row: usize| {
+        let mut labels = Vec::new();
+        for row in 0..self.table.rows() {
             // Roboflow has this column for images without a class.
             let set = one_hot
                 .labels(|column| self.table.cell(row, column))
                 .filter(|name| *name != "Unlabeled");
             match &Vec::from_iter(set)[..] {
-                [] => Ok(String::new()),
-                [one] => Ok((*one).to_owned()),
-                several => Err(LabelError::Unusable(self.several(row, &several.join(", ")))),
+                [] => labels.push(String::new()),
+                [one] => labels.push((*one).to_owned()),
+                several => {
+                    return Err(LabelError::Unusable(self.several(row, &several.join(", "))));
+                }
             }
-        };
-        let labels = (0..self.table.rows()).map(label).collect::<Result<_, _>>()?;
+        }
         Ok(Column {
             labels,
             name: "the columns of 0 and 1".to_owned(),

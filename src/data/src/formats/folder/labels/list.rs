@@ -82,24 +82,26 @@ impl<'a> List<'a> {
         let first = table.cell(0, names);
         let has_header = !has_sample_ending(first.as_bytes())
             && matches!(finder.find(first, path, split), Match::None);
-        let title = |column| if has_header { table.cell(0, column) } else { "" };
-        let header: Vec<_> =
-            (0..table.columns()).map(|column| format!("{:.MAX_LABEL$}", title(column))).collect();
+        let header: Vec<_> = (0..table.columns())
+            .map(|column| {
+                format!("{:.MAX_LABEL$}", if has_header { table.cell(0, column) } else { "" })
+            })
+            .collect();
         let body = usize::from(has_header)..table.rows();
         let split_column = SplitColumn::by_name(&Cells::new(&header, body.len(), |row, column| {
             table.cell(body.start + row, column)
         }));
-        let entry = |row: usize| {
+        let mut entries = Vec::new();
+        for row in body.clone() {
             let in_cell = split_column.map(|column| column.split(table.cell(row, column.index)));
             let split = in_cell.flatten().or(split);
             let (image, twin) = match finder.find(table.cell(row, names), path, split) {
-                Match::None => return None,
+                Match::None => continue,
                 Match::One(image) => (image, None),
                 Match::Several(one, other) => (one, Some(other)),
             };
-            Some(Entry { row, image, split, lacks_split: in_cell == Some(None), twin })
-        };
-        let mut entries: Vec<Entry> = body.clone().filter_map(entry).collect();
+            entries.push(Entry { row, image, split, lacks_split: in_cell == Some(None), twin });
+        }
         keep_own_folder(&mut entries, path, finder, |row| table.cell(row, names));
         let rows = Rows {
             table: Cells::new(&header, entries.len(), |row, column| {
@@ -127,7 +129,7 @@ impl<'a> List<'a> {
             check_split(split_column, &rows, &column).map(|()| column)
         });
         let may_have_quantity = column.is_err() && hints.may_choose_regression();
-        let quantity = may_have_quantity.then(|| rows.quantity()).flatten();
+        let quantity = if may_have_quantity { rows.quantity() } else { None };
         let names_folders = names_folders(&rows, &entries, finder);
         let subjects = subject_columns(&rows, column.as_ref().map_or(&[], |column| &column.labels));
         let folder_labels = folder_labels(&rows, folders);
@@ -175,8 +177,9 @@ fn folder_labels(rows: &Rows<'_>, folders: &NameIndex) -> Vec<Option<usize>> {
 }
 
 fn has_boxes(header: &[String]) -> bool {
-    let plain = |name: &String| folded(name).replace(|sign: char| !sign.is_alphanumeric(), "");
-    header.iter().any(|name| has_word(BOXES, &plain(name)))
+    header.iter().any(|name| {
+        has_word(BOXES, &folded(name).replace(|sign: char| !sign.is_alphanumeric(), ""))
+    })
 }
 
 /// A list that is mostly about its own folder does not mean a namesake elsewhere when one of its images is gone.
@@ -252,15 +255,16 @@ fn subject_columns(rows: &Rows<'_>, labels: &[String]) -> Vec<ListColumn> {
 }
 
 fn names_folders(rows: &Rows<'_>, entries: &[Entry], finder: &Finder<'_>) -> bool {
-    let names_folder = |&(row, entry): &(usize, &Entry)| {
+    let mut count = 0;
+    for (row, entry) in entries.iter().enumerate() {
         let images = [entry.image].into_iter().chain(entry.twin);
         let folders: Vec<&str> = images.flat_map(|image| finder.paths[image].folders()).collect();
         let others =
             (0..rows.header.len()).filter(|at| *at != rows.names && Some(*at) != rows.split_column);
         let mut labels = others.flat_map(|at| rows.table.cell(row, at).split(['|', ';', ',']));
-        labels.any(|label| folders.contains(&folded(label.trim()).as_str()))
-    };
-    entries.iter().enumerate().filter(names_folder).count() * 4 > entries.len()
+        count += usize::from(labels.any(|label| folders.contains(&folded(label.trim()).as_str())));
+    }
+    count * 4 > entries.len()
 }
 
 /// What speaks for a column as that of the images' names, the strongest first.
@@ -281,23 +285,22 @@ fn names_column(
     finder: &Finder<'_>,
 ) -> Option<usize> {
     let step = (table.rows() * table.columns()).div_ceil(MAX_PROBED).max(1);
-    let probe = |column: usize| {
-        let cells: BTreeSet<_> =
+    let mut columns = Vec::new();
+    for column in 0..table.columns() {
+        let mut found: BTreeSet<_> =
             (0..table.rows()).step_by(step).map(|row| table.cell(row, column)).collect();
-        let is_found = |cell: &&str| !matches!(finder.find(cell, list, split), Match::None);
-        let found: Vec<&str> = cells.into_iter().filter(is_found).collect();
+        found.retain(|cell| !matches!(finder.find(cell, list, split), Match::None));
         let title = words(table.cell(0, column));
-        Evidence {
+        columns.push(Evidence {
             has_endings: found.iter().any(|name| has_sample_ending(name.as_bytes())),
             is_named_as_files: title.iter().any(|word| has_word(FILES, word)),
             is_named_as_id: title.iter().any(|word| word == "id"),
             matches: found.len(),
             leftmost: Reverse(column),
-        }
-    };
-    let columns: Vec<Evidence> = (0..table.columns()).map(probe).collect();
+        });
+    }
     let most = columns.iter().map(|column| column.matches).max().filter(|most| *most > 0)?;
-    let is_plausible = |column: &Evidence| column.has_endings || column.matches * 2 > most;
-    let Reverse(best) = columns.into_iter().filter(is_plausible).max()?.leftmost;
+    columns.retain(|column| column.has_endings || column.matches * 2 > most);
+    let Reverse(best) = columns.into_iter().max()?.leftmost;
     Some(best)
 }

@@ -137,10 +137,12 @@ impl<'a> Lists<'a> {
 
     /// What regression could learn from these lists, unless one for training has other labels.
     pub(super) fn quantity(&self) -> Option<Quantity> {
-        let has_labels = |list: &List<'_>| list.column.is_ok() || is_certain(&list.column);
         let mut others =
             self.lists.iter().filter(|list| list.quantity.is_none() && !list.is_test());
-        self.lists.iter().find_map(|list| list.quantity).filter(|_| !others.any(has_labels))
+        if others.any(|list| list.column.is_ok() || is_certain(&list.column)) {
+            return None;
+        }
+        self.lists.iter().find_map(|list| list.quantity)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -183,7 +185,9 @@ fn choose<'a>(lists: &'a [List<'a>]) -> Result<Vec<(&'a List<'a>, &'a Column)>, 
                 let is_same = chosen.iter().any(|(_, other)| other.name == column.name);
                 let is_other = !is_same && (!column.is_certain || own.is_disjoint(&known));
                 if !(own.is_empty() || is_extra && (is_blank || is_other)) {
-                    known.extend(own.into_iter().filter(|_| !list.is_test()));
+                    if !list.is_test() {
+                        known.extend(own);
+                    }
                     chosen.push((list, column));
                 }
             }

@@ -89,7 +89,9 @@ impl<'a> Finder<'a> {
         let mut images = BTreeMap::<String, Vec<usize>>::new();
         let mut uploads = BTreeMap::<String, Vec<usize>>::new();
         for (at, path) in paths.iter().enumerate() {
-            keys(path).into_iter().for_each(|key| images.entry(key).or_default().push(at));
+            for key in keys(path) {
+                images.entry(key).or_default().push(at);
+            }
             uploads.entry(uploaded_name(path.file())).or_default().push(at);
         }
         let folders = images.keys().filter_map(|key| folders_of(key)).map(str::to_owned).collect();
@@ -124,23 +126,27 @@ impl<'a> Finder<'a> {
         }
         // The images of two splits often have the same numbers.
         let in_path = named.split().or(list.split());
-        let may_be = |at: &&usize| match (self.paths[**at].split(), in_path) {
-            (Some(own), Some(in_path)) => own == in_path,
-            (Some(Split::Test), None) => split != Some(Split::Train),
-            _ => true,
-        };
-        let fit = |at: usize| {
+        let mut fitting = Vec::new();
+        for &at in images {
             let path = &self.paths[at];
-            Fit {
+            let may_be = match (path.split(), in_path) {
+                (Some(own), Some(in_path)) => own == in_path,
+                (Some(Split::Test), None) => split != Some(Split::Train),
+                _ => true,
+            };
+            if !may_be {
+                continue;
+            }
+            let fit = Fit {
                 has_whole_path: path.folded == beside.folded,
                 is_below_list: path.folded.starts_with(list.parent()),
                 is_in_split: path.split() == split.or(Some(Split::Train)),
                 is_in_no_split: path.split().is_none(),
                 has_name: path.file() == named.file(),
                 has_stem: without_ending(path.file()) == without_ending(named.file()),
-            }
-        };
-        let mut fitting: Vec<_> = images.iter().filter(may_be).map(|at| (fit(*at), *at)).collect();
+            };
+            fitting.push((fit, at));
+        }
         fitting.sort_unstable();
         match fitting[..] {
             [] => Match::None,

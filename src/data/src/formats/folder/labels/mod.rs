@@ -124,7 +124,7 @@ fn labelled(
     let must_be_listed = tree.medium() == Medium::EmbeddedImages
         || hints.label.is_some()
         || !hints.expects_classes();
-    let named = must_be_listed.then_some(LabelSource::List).or(hints.labels);
+    let named = if must_be_listed { Some(LabelSource::List) } else { hints.labels };
     let are_classes = named.map_or(folders.may_be_classes(), LabelSource::are_folders);
     let is_settled = are_classes && !seen.has_list;
     let lacks_tests =
@@ -150,7 +150,7 @@ fn labelled(
     };
     let may_be_listed = named == Some(LabelSource::List)
         || named.is_none() && (!are_classes || lists.rival_the_folders());
-    *quantity = lists.quantity().filter(|_| may_be_listed);
+    *quantity = if may_be_listed { lists.quantity() } else { None };
     let known = if test_only { &hints.classes[..] } else { &[] };
     let sources = Sources {
         folders,
@@ -204,9 +204,10 @@ fn has_unused_split(set: &Inventory) -> bool {
 
 /// The user has never seen the `count` lists of photos within Parquet files, so no remark names or counts them.
 fn without_inner_lists(labels: Labels, tree: &FileTree, lists: &Lists<'_>, count: usize) -> Labels {
-    match tree.medium() == Medium::EmbeddedImages {
-        true => Labels { lists: count, origin: lists.columns(), ..labels },
-        false => labels,
+    if tree.medium() == Medium::EmbeddedImages {
+        Labels { lists: count, origin: lists.columns(), ..labels }
+    } else {
+        labels
     }
 }
 

@@ -41,37 +41,36 @@ pub(super) fn read(paths: &[Path], known: &[String]) -> Result<Labels, String> {
     let has_train = paths.iter().any(|path| path.split() == Some(Split::Train));
     let is_used = |path: &Path| !has_train || path.split().is_some();
     let found: Vec<_> =
-        paths.iter().map(|path| label(path.file()).filter(|_| is_used(path))).collect();
-    let training = || {
-        let images = paths.iter().zip(&found);
-        images.filter(|(path, _)| is_used(path) && split(path) == first)
-    };
+        paths.iter().map(|path| if is_used(path) { label(path.file()) } else { None }).collect();
+    let training =
+        paths.iter().zip(&found).filter(|(path, _)| is_used(path) && split(path) == first);
     let mut classes = BTreeMap::<String, Class<'_>>::new();
-    for spelling in training().filter_map(|(_, label)| label.as_ref()) {
+    for spelling in training.clone().filter_map(|(_, label)| label.as_ref()) {
         classes.entry(folded(spelling)).or_insert(Class { spelling, images: 0 }).images += 1;
     }
     let is_known = |name: &str| position(known, name).is_some();
     classes.retain(|name, class| class.images > 1 || is_known(name));
     let class = |label: &Option<String>| Some(classes.get(&folded(label.as_ref()?))?.spelling);
-    let total = training().count();
+    let total = training.clone().count();
     let labelled: usize = classes.values().map(|class| class.images).sum();
     let splits: BTreeSet<Split> = classes.keys().filter_map(|name| Split::of(name)).collect();
     let are_classes = classes.len() > 1 && labelled >= MIN_AVERAGE * classes.len()
         || !classes.is_empty() && classes.keys().all(|name| is_known(name));
     let lacks_many = (total - labelled) * ONE_IN > total;
-    let odd = training().find(|(_, label)| class(label).is_none()).filter(|_| lacks_many);
-    let example = training().find(|(_, label)| class(label).is_some());
+    let odd =
+        if lacks_many { training.clone().find(|(_, label)| class(label).is_none()) } else { None };
+    let example = training.clone().find(|(_, label)| class(label).is_some());
     let are_usable = are_classes && odd.is_none() && splits.len() <= 1;
-    let Some((example, label)) = example.filter(|_| are_usable) else {
+    let (Some((example, label)), true) = (example, are_usable) else {
         let name = odd.or(example).map(|(path, _)| path.file()).unwrap_or_default();
         return Err(format!("file names such as {} do not tell classes apart", shown(name)));
     };
-    let of_image = |(path, label): (&Path, _)| {
+    let of_images = paths.iter().zip(&found).map(|(path, label)| {
         Some(Label { class: class(label)?.clone(), split: Some(split(path)) })
-    };
+    });
     Ok(Labels {
         target: None,
-        of_images: paths.iter().zip(&found).map(of_image).collect(),
+        of_images: of_images.collect(),
         origin: format!(
             "the file names (`{}` of {})",
             shown(label.as_deref().unwrap_or_default()),
@@ -97,40 +96,52 @@ fn label(file: &str) -> Option<String> {
     }
     let is_camera = CAMERAS.contains(&name.as_str()) && rest.len() - after.len() >= 4;
     let is_last = after.starts_with(SEPARATORS) && !after.contains(is_digit);
-    meaningful(before).filter(|_| !is_camera).or_else(|| meaningful(after).filter(|_| is_last))
+    if !is_camera && let Some(label) = meaningful(before) {
+        return Some(label);
+    }
+    if is_last { meaningful(after) } else { None }
 }
 
 /// Where a long hexadecimal word begins, whose first letters are no label.
 fn hash_at(stem: &str) -> Option<usize> {
-    let is_hash = |word: &str| {
-        let after_letters = word.trim_start_matches(|letter: char| letter.is_ascii_alphabetic());
-        word.len() >= 6
-            && word.bytes().all(|byte| byte.is_ascii_hexdigit())
-            && word.contains(char::is_alphabetic)
-            && (word.len() >= 8 || after_letters.contains(char::is_alphabetic))
-            && !has_word("bad face bee", &folded(&word[..word.len() - after_letters.len()]))
-    };
     let mut at = 0;
-    stem.split(SEPARATORS).find_map(|word| {
+    for word in stem.split(SEPARATORS) {
+        if is_hash(word) {
+            return Some(at);
+        }
         at += word.len() + 1;
-        is_hash(word).then(|| at - word.len() - 1)
-    })
+    }
+    None
+}
+
+fn is_hash(word: &str) -> bool {
+    let after_letters = word.trim_start_matches(|letter: char| letter.is_ascii_alphabetic());
+    word.len() >= 6
+        && word.bytes().all(|byte| byte.is_ascii_hexdigit())
+        && word.contains(char::is_alphabetic)
+        && (word.len() >= 8 || after_letters.contains(char::is_alphabetic))
+        && !has_word("bad face bee", &folded(&word[..word.len() - after_letters.len()]))
 }
 
 /// The text without meaningless words at its ends; `None` if nothing is left.
 fn meaningful(text: &str) -> Option<String> {
-    let is_empty = |word: &str| {
-        has_word(MEANINGLESS, &folded(word))
-            || words(word).iter().all(|part| has_word(MEANINGLESS, part))
-    };
     let mut text = text.trim_matches(SEPARATORS);
-    while let Some((_, rest)) = text.split_once(SEPARATORS).filter(|(first, _)| is_empty(first)) {
+    while let Some((first, rest)) = text.split_once(SEPARATORS)
+        && is_meaningless(first)
+    {
         text = rest;
     }
-    while let Some((rest, _)) = text.rsplit_once(SEPARATORS).filter(|(_, last)| is_empty(last)) {
+    while let Some((rest, last)) = text.rsplit_once(SEPARATORS)
+        && is_meaningless(last)
+    {
         text = rest;
     }
-    (!is_empty(text)).then(|| text.to_owned())
+    (!is_meaningless(text)).then(|| text.to_owned())
+}
+
+fn is_meaningless(word: &str) -> bool {
+    has_word(MEANINGLESS, &folded(word))
+        || words(word).iter().all(|part| has_word(MEANINGLESS, part))
 }
 
 #[cfg(test)]

@@ -107,7 +107,9 @@ impl Rows<'_> {
         let numbers =
             Vec::from_iter((0..self.table.rows()).filter_map(|row| self.number_at(row, column)));
         let mut counts = BTreeMap::new();
-        numbers.iter().for_each(|number| *counts.entry(number.to_string()).or_default() += 1);
+        for number in &numbers {
+            *counts.entry(number.to_string()).or_default() += 1;
+        }
         let has_fraction = numbers.iter().any(|number| number.fract() != 0.0);
         let is_varied = counts.len() > MANY_LABELS && counts.len() * 2 > numbers.len();
         let is_named = self.hints.label.is_some() || list_rank(header).is_some();
@@ -142,13 +144,12 @@ impl Rows<'_> {
         if self.table.is_single_label(column, self.hints) {
             return self.flags(vec![column]);
         }
-        let cell = |cell: &str| match cell {
+        let cells = self.table.column(column).map(|cell| match cell {
             "" => SampleTarget::Labels(BTreeSet::new()).to_cell(),
             _ if is_withheld(cell) => String::new(),
             _ => cell.to_owned(),
-        };
-        let cells = self.table.column(column).map(cell).collect();
-        self.single_column(column, cells, TargetForm::Joined(Joining::default()))
+        });
+        self.single_column(column, cells.collect(), TargetForm::Joined(Joining::default()))
     }
 
     fn flags(&self, mut columns: Vec<usize>) -> Column {
@@ -169,8 +170,10 @@ impl Rows<'_> {
     }
 
     fn cells(&self, target: impl Fn(usize) -> Option<SampleTarget>) -> Vec<String> {
-        let cell = |row| target(row).as_ref().map(SampleTarget::to_cell).unwrap_or_default();
-        (0..self.table.rows()).map(cell).collect()
+        let targets = (0..self.table.rows()).map(target);
+        targets
+            .map(|target| target.as_ref().map(SampleTarget::to_cell).unwrap_or_default())
+            .collect()
     }
 
     fn single_column(&self, column: usize, labels: Vec<String>, form: TargetForm) -> Column {

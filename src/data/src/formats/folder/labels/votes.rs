@@ -68,7 +68,7 @@ impl<'a> Verdict<'a> {
             }
         }
         let is_multi_label = !list.may_have_votes || verdict.ties.len() > verdict.labels.len();
-        let Some((image, votes)) = first_dispute.filter(|_| is_multi_label) else {
+        let (Some((image, votes)), true) = (first_dispute, is_multi_label) else {
             return Ok(verdict);
         };
         Err(format!(
@@ -83,7 +83,10 @@ impl<'a> Verdict<'a> {
 fn winner<'a>(votes: &Votes<'a>) -> Option<&'a str> {
     let most = votes.values().map(Vec::len).max()?;
     let mut leaders = votes.values().filter(|rows| rows.len() == most);
-    leaders.next().filter(|_| leaders.next().is_none()).map(|rows| rows[0])
+    match (leaders.next(), leaders.next()) {
+        (Some(only), None) => Some(only[0]),
+        _ => None,
+    }
 }
 
 /// Names the images on which rows disagree.

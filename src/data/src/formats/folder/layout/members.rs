@@ -30,13 +30,16 @@ impl Finder<'_> {
         let with_heic = self.hints.behaviour().reads_heic;
         let photos: BTreeSet<_> =
             variants::images(&own, with_heic).map(|file| variants::photo_of(file).name).collect();
-        let repeats = |folder: &&Entry| {
+        let mut repeating = Vec::new();
+        for folder in variants {
             let inner = self.list(folder);
             let known = variants::images(&inner, with_heic)
                 .filter(|file| photos.contains(&variants::photo_of(file).name));
-            share_folders(&inner, &own) || known.count() * 2 > inner.len()
-        };
-        variants.into_iter().filter(repeats).cloned().collect()
+            if share_folders(&inner, &own) || known.count() * 2 > inner.len() {
+                repeating.push(folder.clone());
+            }
+        }
+        repeating
     }
 
     /// The classes among the entries of a split, or within them.

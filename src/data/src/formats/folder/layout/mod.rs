@@ -163,10 +163,6 @@ impl Finder<'_> {
             let classes: Vec<_> = members.into_iter().map(|member| member.entry).collect();
             self.test_split(entries, &classes)
         });
-        let is_extra = |folder: &Entry| {
-            rank(folder, &TEST_NAMES).is_some()
-                || EXTRAS.split(' ').any(|start| name(folder).starts_with(start))
-        };
         let are_dates = folders(&inner).all(is_date);
         let is_rival = |folder: &&Entry| {
             folder.name != train.name
@@ -215,10 +211,9 @@ impl Finder<'_> {
         } else {
             &TEST_NAMES[..1]
         };
-        let has_classes = |folder: &&Entry| {
+        named(entries, names).into_iter().find(|folder| {
             share_folders(&self.list(folder), classes) && self.has_images(folder, MAX_NESTED)
-        };
-        named(entries, names).into_iter().find(has_classes)
+        })
     }
 
     /// The layout in which the entries are the classes, or folders that contain them.
@@ -297,6 +292,12 @@ impl Layout {
     pub(super) fn is_nested(&self) -> bool {
         self.splits.iter().flatten().flatten().any(|member| !member.outer.is_empty())
     }
+}
+
+/// Whether a folder beside `train/` is named as something else than a class.
+fn is_extra(folder: &Entry) -> bool {
+    rank(folder, &TEST_NAMES).is_some()
+        || EXTRAS.split(' ').any(|start| name(folder).starts_with(start))
 }
 
 fn plain(entries: Vec<Entry>) -> impl Iterator<Item = Member> {

@@ -33,19 +33,22 @@ fn stem(folder: &Entry) -> Vec<String> {
     words(&name(folder)).into_iter().filter(|word| word.chars().count() > 1).collect()
 }
 
+fn may_be_class(folder: &Entry) -> bool {
+    let name = name(folder);
+    let is_split = TRAIN_NAMES.iter().chain(&TEST_NAMES).any(|split| *split == name);
+    !is_split && !is_date(folder) && !has_word(CONTAINERS, &name)
+}
+
 /// `inner` has the folders within all of the `outer` ones.
 pub(super) fn judge(outer: &[Entry], inner: &[Entry]) -> Outer {
-    let is_plain = |folder: &&Entry| {
-        let name = name(folder);
-        let is_split = TRAIN_NAMES.iter().chain(&TEST_NAMES).any(|split| *split == name);
-        !is_split && !is_date(folder) && !has_word(CONTAINERS, &name)
-    };
-    let names: BTreeSet<String> = inner.iter().filter(is_plain).map(name).collect();
+    let names: BTreeSet<String> =
+        inner.iter().filter(|folder| may_be_class(folder)).map(name).collect();
     let repeat = names.len() > 1 && names.len() * 2 <= inner.len();
     let stems: BTreeSet<_> = outer.iter().map(stem).collect();
-    let Some(stem) = stems.first().filter(|_| repeat && stems.len() == 1) else {
+    if !repeat || stems.len() != 1 {
         return Outer::Classes;
-    };
+    }
+    let stem = stem(&outer[0]);
     let is_named = |list| stem.iter().any(|word| has_word(list, word));
     // As in `subject1/session1`.
     let inner_stems: BTreeSet<_> = inner.iter().map(self::stem).collect();

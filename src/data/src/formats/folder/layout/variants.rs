@@ -26,8 +26,9 @@ fn is_marker(word: &str) -> bool {
 /// The folder of the photos themselves, and the folders beside it that are named like their variants.
 pub(super) fn folders(entries: &[Entry]) -> Option<(&Entry, Vec<&Entry>)> {
     let original = super::folders(entries).find(|folder| has_word(ORIGINALS, &name(folder)))?;
-    let is_variant = |folder: &&Entry| words(&name(folder)).iter().any(|word| is_marker(word));
-    let variants: Vec<_> = super::folders(entries).filter(is_variant).collect();
+    let variants: Vec<_> = super::folders(entries)
+        .filter(|folder| words(&name(folder)).iter().any(|word| is_marker(word)))
+        .collect();
     (!variants.is_empty()).then_some((original, variants))
 }
 

@@ -1,6 +1,7 @@
 //! Sets with HEIC photos, which earlier versions and builds without the feature leave out.
 
 use super::*;
+use crate::Rules;
 
 const PHOTO: &[u8] = include_bytes!("../../../../../../tests/data/heic/tiles.heic");
 

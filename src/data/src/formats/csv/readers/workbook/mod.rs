@@ -95,9 +95,10 @@ pub(super) fn parse(
         check_formulas(file, &grid, &uncomputed, &parsed, expected)?;
     }
     filled.retain(|other| *other != name);
-    let others = match filled.is_empty() {
-        true => String::new(),
-        false => format!(", not {} (save a sheet on its own to read it)", listed_names(&filled)),
+    let others = if filled.is_empty() {
+        String::new()
+    } else {
+        format!(", not {} (save a sheet on its own to read it)", listed_names(&filled))
     };
     parsed.remarks.insert(0, format!("read the workbook's sheet `{}`{others}", shown(&name)));
     Ok(parsed)
@@ -137,20 +138,18 @@ fn uncomputed_formulas(
     parsed: &Parsed,
 ) -> Result<BTreeMap<usize, usize>, DataError> {
     let failed = |error| invalid(file, &error);
-    let line_of = |row: &usize| parsed.records.line(*row);
     let mut reader = workbook.worksheet_cells_reader(sheet).map_err(failed)?;
     let mut first_lines = BTreeMap::new();
     while let Some(cell) = reader.next_cell_with_formula_metadata().map_err(failed)? {
         let (row, column) = cell.pos;
         let line = row as usize + 1;
         // A row that has only its name beside such formulas holds totals.
-        let is_sample = || {
-            let at = parsed.samples.binary_search_by_key(&line, line_of);
-            at.is_ok_and(|at| {
-                parsed.header.len() <= 2 || parsed.records.filled(parsed.samples[at]) > 1
-            })
-        };
-        if cell.formula.is_some() && cell.value == DataRef::Empty && is_sample() {
+        if cell.formula.is_some()
+            && cell.value == DataRef::Empty
+            && let Ok(at) =
+                parsed.samples.binary_search_by_key(&line, |row| parsed.records.line(*row))
+            && (parsed.header.len() <= 2 || parsed.records.filled(parsed.samples[at]) > 1)
+        {
             first_lines.entry(column as usize).or_insert(line);
         }
     }
@@ -167,8 +166,10 @@ fn check_formulas(
 ) -> Result<(), DataError> {
     let columns = grid.filled_columns();
     for (column, line) in uncomputed {
-        let name = columns.binary_search(column).ok().and_then(|at| parsed.header.get(at));
-        let name = name.filter(|_| parsed.header.len() == columns.len());
+        let name = match columns.binary_search(column) {
+            Ok(at) if parsed.header.len() == columns.len() => Some(&parsed.header[at]),
+            _ => None,
+        };
         let is_unused = name.is_some_and(|name| {
             position(&expected.ignored, name).is_some()
                 || expected.is_question && !expected.needs(name)

@@ -78,9 +78,10 @@ pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<Extras, DataError> {
             MAX_PART
         };
         let mut part = part.take(most.min(left) + 1);
-        let size = match is_styles {
-            true => io::copy(&mut part, &mut styles),
-            false => io::copy(&mut part, &mut extras),
+        let size = if is_styles {
+            io::copy(&mut part, &mut styles)
+        } else {
+            io::copy(&mut part, &mut extras)
         };
         let size = size.map_err(failed)?;
         let too_far = || unreadable(file)(limits::unpacks_too_far(bytes.len() as u64));

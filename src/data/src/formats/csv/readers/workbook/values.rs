@@ -43,9 +43,6 @@ fn date(moment: &ExcelDateTime) -> String {
     const DAY: u64 = 86_400;
     // Excel counts in days, so most times are a little off a whole second. The cast saturates.
     let seconds = (moment.as_f64().abs() * DAY as f64).round() as u64;
-    let time = |seconds: u64| {
-        format!("{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)
-    };
     if moment.is_duration() || seconds < DAY {
         return if moment.as_f64() < 0.0 { "-" } else { "" }.to_owned() + &time(seconds);
     }
@@ -57,4 +54,8 @@ fn date(moment: &ExcelDateTime) -> String {
         0 => day,
         seconds => format!("{day} {}", time(seconds)),
     }
+}
+
+fn time(seconds: u64) -> String {
+    format!("{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)
 }
