@@ -132,7 +132,7 @@ pub(crate) fn is_binary(text: &[u8]) -> bool {
 pub(crate) fn is_plain_text(start: &[u8]) -> bool {
     let is_utf16 = start.starts_with(b"\xff\xfe") || start.starts_with(b"\xfe\xff");
     let is_other = start.starts_with(b"%PDF") || lfs_pointer(start).is_some();
-    is_utf16 || is_text(start.trim_ascii_start()) && !is_other
+    is_utf16 || (is_text(start.trim_ascii_start()) && !is_other)
 }
 
 /// Recognises a Git LFS pointer.

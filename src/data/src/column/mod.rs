@@ -93,7 +93,7 @@ impl Column {
         Self::grouped(inputs).any(|column| {
             Self::are_ramps(column)
                 || column[0].is_free_text()
-                || column[0].text.is_some() && column[0].mean == 0.0
+                || (column[0].text.is_some() && column[0].mean == 0.0)
         })
     }
 

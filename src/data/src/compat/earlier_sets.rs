@@ -32,7 +32,7 @@ impl Data {
                 && self.train_split().count() <= MAX_SAMPLES
                 && self.shape().classes <= BYTE_CLASSES
                 && kind_of(id) == kind_of(self.id());
-        self.id() == id || may_be_legacy && self.legacy_id() == id
+        self.id() == id || (may_be_legacy && self.legacy_id() == id)
     }
 
     /// The id that a set of files had in format 2.

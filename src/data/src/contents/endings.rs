@@ -32,7 +32,7 @@ pub(crate) fn may_be_text(name: &[u8]) -> bool {
     let last = memchr::memrchr(b'.', name).map_or(&[][..], |dot| &name[dot + 1..]);
     ending(name, &TEXTS).is_some()
         || last.iter().all(u8::is_ascii_digit)
-        || last.len() > MAX_ENDING && last.iter().any(|byte| !byte.is_ascii_alphabetic())
+        || (last.len() > MAX_ENDING && last.iter().any(|byte| !byte.is_ascii_alphabetic()))
 }
 
 pub(crate) fn has_sample_ending(name: &[u8]) -> bool {
@@ -40,7 +40,7 @@ pub(crate) fn has_sample_ending(name: &[u8]) -> bool {
 }
 
 pub(crate) fn is_image(name: &[u8]) -> bool {
-    ending(name, &IMAGES).is_some() || cfg!(feature = "heic") && is_heic(name)
+    ending(name, &IMAGES).is_some() || (cfg!(feature = "heic") && is_heic(name))
 }
 
 pub(crate) fn is_heic(name: &[u8]) -> bool {

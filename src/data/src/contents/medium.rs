@@ -39,7 +39,7 @@ impl Medium {
 
     /// Images in other formats also count, so that the user is told to convert them.
     pub(crate) fn includes(self, name: &[u8]) -> bool {
-        self.takes(name) || self == Self::Images && is_photo(name)
+        self.takes(name) || (self == Self::Images && is_photo(name))
     }
 
     pub(crate) fn has_texts(self) -> bool {

@@ -117,16 +117,16 @@ fn holds_only_tables(path: &Path) -> bool {
     tables.sort_by_cached_key(|file| confidence(file));
     tables.truncate(MAX_LISTS);
     let has_certain = tables.iter().any(|table| confidence(table) != Some(Confidence::Possible));
-    let has_tables = photos.is_empty() && !tables.is_empty()
-        || has_certain && !are_samples(path, &photos, &tables);
-    !path.is_dir() && files.iter().any(|file| names::workbook(&file.path()).is_some())
-        || (has_tables || are_documents(path, &files)) && Shards::find(path).is_none()
+    let has_tables = (photos.is_empty() && !tables.is_empty())
+        || (has_certain && !are_samples(path, &photos, &tables));
+    (!path.is_dir() && files.iter().any(|file| names::workbook(&file.path()).is_some()))
+        || ((has_tables || are_documents(path, &files)) && Shards::find(path).is_none())
 }
 
 /// Whether the photos beside these tables are what is to be learnt.
 fn are_samples(path: &Path, photos: &[String], tables: &[&ListedFile]) -> bool {
     let folders: BTreeSet<_> = photos.iter().map(|name| Path::new(name).parent()).collect();
-    if photos.len() >= PREVIEW_PHOTOS || photos.len() >= FEW_PHOTOS && folders.len() > 1 {
+    if photos.len() >= PREVIEW_PHOTOS || (photos.len() >= FEW_PHOTOS && folders.len() > 1) {
         return true;
     }
     tables.iter().any(|table| {

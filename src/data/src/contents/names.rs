@@ -59,7 +59,7 @@ impl TableName {
             if packed.is_some() { confidence.max(Confidence::Other) } else { confidence };
         // Excel keeps a file `~$NAME` beside an open workbook.
         let is_document = name.starts_with("~$")
-            || confidence == Confidence::Possible && has(NOTES, stem)
+            || (confidence == Confidence::Possible && has(NOTES, stem))
             || name == ORIGINS_FILE;
         (!is_document).then(|| Self {
             stem: stem.to_owned(),

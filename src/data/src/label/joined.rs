@@ -88,7 +88,7 @@ fn separates(sign: char, cells: &BTreeSet<&str>, known: &BTreeSet<&str>) -> bool
     let vocabulary = BTreeSet::from_iter(cells.iter().flat_map(|cell| parts(cell, sign)));
     // Names such as `red car` and `blue van` also combine words, but always equally many.
     let lengths = BTreeSet::from_iter(cells.iter().map(|cell| parts(cell, sign).count()));
-    combinations * 2 > joined.len() || lengths.len() > 2 && cells.len() > vocabulary.len()
+    combinations * 2 > joined.len() || (lengths.len() > 2 && cells.len() > vocabulary.len())
 }
 
 fn parts(cell: &str, sign: char) -> impl Iterator<Item = &str> {
@@ -117,7 +117,7 @@ pub(crate) fn first_joined(names: &[String]) -> Option<&String> {
         .iter()
         .find(|name| {
             list_items(name)
-                .is_some_and(|items| items.len() > 2 || items.len() == 2 && name.contains(QUOTES))
+                .is_some_and(|items| items.len() > 2 || (items.len() == 2 && name.contains(QUOTES)))
         })
         .or_else(|| SURE.into_iter().find_map(|sign| first_with_recurring_part(names, sign)))
 }

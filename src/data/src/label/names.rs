@@ -49,7 +49,7 @@ pub(crate) fn unlabelled_marks(labels: &BTreeSet<&str>, hints: &Hints) -> Vec<&'
             _ => false,
         };
         known.contains(&mark)
-            || numbers.contains(&mark) && (hints.insists_on_classes() || !stands_apart)
+            || (numbers.contains(&mark) && (hints.insists_on_classes() || !stands_apart))
     };
     MARKS.into_iter().filter(|mark| !whole_number(mark).is_some_and(is_class)).collect()
 }

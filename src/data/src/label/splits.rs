@@ -46,7 +46,7 @@ fn without_container(word: &str) -> &str {
 pub(crate) fn is_container(name: &str) -> bool {
     let words = words(name);
     Split::of(name).is_some()
-        || !words.is_empty() && words.iter().all(|word| has_word(CONTAINERS, word))
+        || (!words.is_empty() && words.iter().all(|word| has_word(CONTAINERS, word)))
 }
 
 /// Words in the name of a column of splits, and those that other columns may have too.
@@ -97,7 +97,7 @@ impl SplitColumn {
         let splits =
             Vec::from_iter(table.some_rows().filter_map(|row| split(table.cell(row, index))));
         let trained = splits.iter().filter(|split| **split == Split::Train).count();
-        (is_named || trained * 2 >= splits.len() && trained < splits.len()).then_some(column)
+        (is_named || (trained * 2 >= splits.len() && trained < splits.len())).then_some(column)
     }
 
     fn new(table: &Cells<'_>, index: usize) -> Self {

@@ -108,7 +108,7 @@ pub(super) fn jpeg(bytes: &[u8]) -> Result<Stripped, ImageFlaw> {
             image.extend_from_slice(&bytes[at..start]);
         }
         // Adobe's segment tells the colour space.
-        if marker < 0xe0 || marker == 0xee && content.starts_with(b"Adobe") {
+        if marker < 0xe0 || (marker == 0xee && content.starts_with(b"Adobe")) {
             image.extend_from_slice(&bytes[start..next]);
         }
         at = next;

@@ -159,7 +159,7 @@ impl Picture {
         let Self { dims, original, .. } = *self;
         let turns_last = matches!(target, Target::Photo(frame) if !frame.turns_first());
         if original.takes_block_means(target, Tones::default())
-            || turns_last && original.orientation.is_some()
+            || (turns_last && original.orientation.is_some())
         {
             return None;
         }

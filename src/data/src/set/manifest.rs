@@ -212,7 +212,7 @@ impl Manifest {
             && [1, 3].contains(&read.channels)
             && (1..=read.task.max_outputs()).contains(&read.classes)
             && (read.task.is_classification()
-                || !read.names.is_empty() && read.labels_len() <= MAX_TARGET_BYTES)
+                || (!read.names.is_empty() && read.labels_len() <= MAX_TARGET_BYTES))
             && (read.names.is_empty() || read.names.len() == read.classes)
             && read.train > 0
             && read.stored_side.is_none_or(|side| read.photos && (1..read.height).contains(&side))

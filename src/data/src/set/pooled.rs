@@ -74,7 +74,7 @@ impl Data {
             ..found.splitter(reading, hints)
         };
         let division = splitter.divide(samples);
-        if division.is_too_small || division.splits[0].is_empty() && !reading.test_only {
+        if division.is_too_small || (division.splits[0].is_empty() && !reading.test_only) {
             return None;
         }
         let mut conventions = Conventions::default();

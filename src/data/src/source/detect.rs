@@ -36,6 +36,6 @@ pub(super) fn detect(path: &Path) -> Option<Source> {
 fn is_archive(path: &Path) -> bool {
     let form = of_file(path).is;
     [TAR, ZIP].contains(&form)
-        || form == GZIP && has_ending(path, &[".tar.gz", ".tgz"])
-        || path.is_file() && has_ending(path, &[".tar"])
+        || (form == GZIP && has_ending(path, &[".tar.gz", ".tgz"]))
+        || (path.is_file() && has_ending(path, &[".tar"]))
 }

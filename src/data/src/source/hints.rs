@@ -159,7 +159,7 @@ impl Hints {
 
     /// Whether the user has said that the labels are classes. The task of a model says nothing beyond its classes.
     pub(crate) fn insists_on_classes(&self) -> bool {
-        self.are_classes || self.task == Some(Task::Classification) && self.classes.is_empty()
+        self.are_classes || (self.task == Some(Task::Classification) && self.classes.is_empty())
     }
 
     /// Whether a column that is refused as a quantity is learnt as a number instead.

@@ -50,7 +50,7 @@ pub(super) fn is_row_id(sheet: &Sheet, column: usize) -> bool {
     let name = sheet.header().map(|header| header[column].as_str());
     // The index of concatenated tables restarts in each part.
     let is_named = name
-        .is_some_and(|name| is_id(name) && (column == 0 || !name.is_empty()) || is_subject(name));
+        .is_some_and(|name| (is_id(name) && (column == 0 || !name.is_empty())) || is_subject(name));
     if is_named && (distinct >= 0.9 || counts_up) {
         return true;
     }
@@ -58,12 +58,12 @@ pub(super) fn is_row_id(sheet: &Sheet, column: usize) -> bool {
     let is_time = [1.0, 1e3].iter().any(|unit| least >= 9e8 * unit && most <= 2.2e9 * unit);
     let is_dense = count * count / (2.0 * (most - least)) > EXPECTED_PAIRS;
     let is_index = column == 0 && is_sorted && (is_dense || is_even || name.is_none());
-    is_time && distinct >= 0.9 || distinct == 1.0 && (most - least < 2.0 * count || is_index)
+    (is_time && distinct >= 0.9) || (distinct == 1.0 && (most - least < 2.0 * count || is_index))
 }
 
 /// Whether the numbers of a column stand for rows or things, and measure nothing.
 pub(super) fn is_identifier(sheet: &Sheet, column: usize) -> bool {
-    is_row_id(sheet, column) || is_id(&sheet.names()[column]) && sheet.has_whole_numbers(column)
+    is_row_id(sheet, column) || (is_id(&sheet.names()[column]) && sheet.has_whole_numbers(column))
 }
 
 /// What keeps rows together.

@@ -258,7 +258,7 @@ fn hashes(
 
 /// One spelling for what programs write in several, so that a table's format does not change the order of its rows.
 fn plain(cell: &str) -> Cow<'_, str> {
-    let has_more_spellings = cell.ends_with('0') && cell.contains('.')
+    let has_more_spellings = (cell.ends_with('0') && cell.contains('.'))
         || cell.contains(['e', 'E'])
         || cell.starts_with(['.', '+']);
     match cell {

@@ -18,7 +18,7 @@ fn is_amount(cell: &str) -> bool {
         Numeral::of(cell).is_some_and(|numeral| !numeral.unit.contains(['+', '-']));
     let may_run = cell.contains(['=', '@', '(', '|', '!', '&', '*', '"', '\t', '\n', '\r']);
     digits.chars().all(|sign| sign.is_ascii_digit() || ".,% ".contains(sign))
-        || Numeral::is_number(cell) && has_plain_unit && !may_run
+        || (Numeral::is_number(cell) && has_plain_unit && !may_run)
 }
 
 /// A table that is being written.

@@ -25,13 +25,13 @@ const LIST_WORDS: &str = "label train test val metadata annotation";
 pub(super) fn is_list(name: &[u8]) -> bool {
     let lower = String::from_utf8_lossy(name).to_lowercase();
     // Sets for detection have a text for each image, so only some names count.
-    let is_named = LIST_WORDS.split(' ').any(|word| lower.contains(word))
-        && lower.bytes().filter(u8::is_ascii_digit).count() < 2
+    let is_named = (LIST_WORDS.split(' ').any(|word| lower.contains(word))
+        && lower.bytes().filter(u8::is_ascii_digit).count() < 2)
         // Label Studio's exports.
         || lower.starts_with("project-");
     !["submi", "predict"].iter().any(|word| lower.contains(word))
         && (ending(name, &["csv", "tsv", "tab", "jsonl", "ndjson", "xlsx"]).is_some()
-            || is_named && ending(name, &["txt", "json", "parquet"]).is_some())
+            || (is_named && ending(name, &["txt", "json", "parquet"]).is_some()))
 }
 
 /// Files that are left out, counted by the reason.

@@ -351,7 +351,7 @@ impl<'a> Walk<'a> {
             {
                 self.seen.classes.push(String::from_utf8_lossy(name).into_owned());
             }
-            if images.len() > before || is_train && self.left.total() == left {
+            if images.len() > before || (is_train && self.left.total() == left) {
                 let text = String::from_utf8(name.clone());
                 let advice = "the name of the class is not UTF-8: rename it";
                 classes

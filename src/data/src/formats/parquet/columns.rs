@@ -94,7 +94,7 @@ fn role(field: &Field, feature: &Value, start: &Start) -> io::Result<Role> {
     let [leaf] = &field.leaves[..] else { return Ok(Role::Unread) };
     let is_readable = match leaf.descriptor.max_rep_level() {
         0 => leaf.depth == 0 && leaf.kind != Kind::Other,
-        1 if leaf.depth == 0 || field.is_marked_list && leaf.depth <= 2 => {
+        1 if leaf.depth == 0 || (field.is_marked_list && leaf.depth <= 2) => {
             matches!(
                 leaf.kind,
                 Kind::Text | Kind::Bytes | Kind::Signed | Kind::Unsigned | Kind::Null

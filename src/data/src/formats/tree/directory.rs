@@ -57,7 +57,7 @@ impl Directory {
             let has_many =
                 entries.len() >= PREVIEW_FOLDER_ENTRIES || listed.count >= PREVIEW_ENTRIES;
             if self.is_preview
-                && (listed.photos >= PREVIEW_PHOTOS || has_many && *folder != self.root)
+                && (listed.photos >= PREVIEW_PHOTOS || (has_many && *folder != self.root))
             {
                 break;
             }

@@ -238,12 +238,12 @@ impl CodePage {
         let is_ascii = before.is_ascii() && letter.is_ascii();
         let rises = !is_ascii && before.is_lowercase() && letter.is_uppercase();
         rises
-            || are_letters
+            || (are_letters
                 && match self.script {
                     // Accented letters seldom follow each other, so they cost about as much again.
                     Script::Latin(_) => !is_mixed && !is_ascii && !is_pair(before, letter),
                     Script::Cyrillic | Script::Wide(_) => is_mixed,
-                }
+                })
     }
 }
 

@@ -36,7 +36,7 @@ pub(crate) fn open<R: Read + Seek>(file: R) -> io::Result<Archive<R>> {
             return Err(limits::too_many_entries(MAX_ENTRIES));
         }
         let found = directory::walk(&mut input, end.start, |_, _| Ok(()))?;
-        let is_short = found.count > end.count || found.count == end.count && end.wraps() > 0;
+        let is_short = found.count > end.count || (found.count == end.count && end.wraps() > 0);
         if is_short && found.end == end.start + end.size {
             let mut tail = directory::corrected(&mut input, &end, found.count)?;
             end_record::append_zip64(&mut tail, end.start, found.count);

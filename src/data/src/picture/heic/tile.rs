@@ -146,7 +146,7 @@ fn check(units: &[NalUnit<'_>], allowance: &mut Allowance) -> Result<Sequence, I
     let slices = units.iter().filter(|unit| unit.nal_unit_type.is_vcl());
     let starts = slices.clone().filter(|slice| Reader::new(&slice.rbsp).flag() == Some(true));
     let stands_alone = |kind: NalUnitType| {
-        kind.is_idr() || kind.is_irap() && sequence.area <= MAX_AREA_WITH_REFERENCES
+        kind.is_idr() || (kind.is_irap() && sequence.area <= MAX_AREA_WITH_REFERENCES)
     };
     if starts.count() > 1 || !slices.clone().all(|slice| stands_alone(slice.nal_unit_type)) {
         return Err(ImageFlaw::UNUSUAL_HEIC);

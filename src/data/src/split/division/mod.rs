@@ -214,7 +214,7 @@ impl Splitter<'_> {
         let count =
             |status| test.iter().filter(|sample| self.status(sample, seen) == status).count();
         match count(Status::Seen) {
-            0 => (count(Status::Unknown) > 0 || seen.has_gaps() && !test.is_empty())
+            0 => (count(Status::Unknown) > 0 || (seen.has_gaps() && !test.is_empty()))
                 .then_some(Remark::PossiblySeen),
             count => Some(Remark::Seen(count)),
         }

@@ -166,7 +166,8 @@ impl<'a> Cursor<'a> {
         let count = lines.clone().count();
         let rows = lines.filter(|line| cells(line) == width).count();
         let has_rows = if count == 0 { last == column + 1 && width > 2 } else { rows * 2 > count };
-        let swallows_rows = width == 0 && count > 20 || column + cells(first) == width && has_rows;
+        let swallows_rows =
+            (width == 0 && count > 20) || (column + cells(first) == width && has_rows);
         (ends_cell(at) && (!swallows_rows || is_prose(&bytes[..at], separator))).then_some(at)
     }
 

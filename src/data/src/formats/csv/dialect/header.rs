@@ -193,7 +193,7 @@ impl<'a> Table<'a> {
 
     fn is_sample(&self, row: usize) -> bool {
         let Votes { names, categories, numbers } = self.votes(row);
-        let has_values = names < categories || names == categories && numbers > 0;
+        let has_values = names < categories || (names == categories && numbers > 0);
         has_values && !self.is_sparse(row) && !self.is_comment(row) && !self.is_numbered(row)
     }
 
@@ -273,7 +273,7 @@ impl<'a> Table<'a> {
             Some(Kind::Categories(texts)) => {
                 texts.get(first) > Some(&1)
                     || self.known.contains(first)
-                    || self.votes(row).categories > 0 && !texts.contains_key(text.trim())
+                    || (self.votes(row).categories > 0 && !texts.contains_key(text.trim()))
             }
             Some(Kind::Other) => true,
             Some(Kind::Numbers(_)) | None => false,
@@ -308,9 +308,9 @@ impl<'a> Table<'a> {
         let begins_as_total =
             self.records.cells(row).find(|cell| !cell.is_empty()).is_some_and(is_total);
         categories == 0
-            && (is_note && names > 0
+            && ((is_note && names > 0)
                 || self.telling_cells(row).any(is_total)
-                || begins_as_total && self.has_new_number(row))
+                || (begins_as_total && self.has_new_number(row)))
     }
 
     /// Whether a row has a number that no row above has in that column, as a sum usually is.

@@ -142,10 +142,10 @@ impl Records {
             let cells = self.ends.len() - first;
             self.is_truncated = cells > MAX_PIXELS || self.ends.len() > MAX_CELLS;
             let has_ended = !cursor.has_next_cell() || self.is_truncated;
-            let is_uneven = width > 0 && (cells > width || has_ended && cells < width);
+            let is_uneven = width > 0 && (cells > width || (has_ended && cells < width));
             let spans_lines = cursor.quotes.multiline_cells > before.multiline_cells;
             if mode == Mode::Strict
-                && (cursor.quotes.faults > before.faults || is_uneven && spans_lines)
+                && (cursor.quotes.faults > before.faults || (is_uneven && spans_lines))
             {
                 return false;
             }

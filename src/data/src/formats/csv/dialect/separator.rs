@@ -60,10 +60,10 @@ pub(super) fn detect<'a>(text: &'a str, expected: &Expected) -> (Syntax, &'a str
             let is_usual = USUAL_SEPARATORS.contains(&separator.into());
             // Sentences below a single name are one column.
             if score == 0.0
-                || is_standard
+                || (is_standard
                     && !is_usual
                     && records.width(0) == 1
-                    && !is_even(records.count() / 2)
+                    && !is_even(records.count() / 2))
             {
                 continue;
             }

@@ -93,7 +93,7 @@ impl Candidate {
 
     fn is_sure(&self) -> bool {
         self.name.confidence != Confidence::Possible
-            || self.name.stem == "train" && self.depth() == 0
+            || (self.name.stem == "train" && self.depth() == 0)
     }
 
     fn is_like(&self, other: &Self) -> bool {

@@ -218,7 +218,7 @@ impl Finder<'_> {
         let has_texts = files.iter().any(|file| Medium::Texts.takes(file.file_name()));
         let has_table = contents.sure_table().is_some();
         if files.is_empty()
-            || has_table && (!has_texts || table.is_some() && contents.has_table(&TEST_NAMES))
+            || (has_table && (!has_texts || (table.is_some() && contents.has_table(&TEST_NAMES))))
         {
             return Ok(None);
         }

@@ -47,8 +47,8 @@ fn is_path(cell: &str) -> bool {
     });
     let is_absolute = first.starts_with(['/', '\\']) || first.get(1..3) == Some(":\\");
     is_absolute
-        || has_extension
-            && (first.contains(['/', '\\']) || cell.split(' ').count() <= SENTENCE_WORDS as usize)
+        || (has_extension
+            && (first.contains(['/', '\\']) || cell.split(' ').count() <= SENTENCE_WORDS as usize))
 }
 
 #[derive(Default)]
@@ -136,7 +136,7 @@ impl Wording {
         let Self { mean, is_varied, distinct, are_phrases } = *self;
         if is_id(name) || ends_in(name, OTHER_HEADERS) {
             mean >= PROSE_WORDS && are_phrases && is_varied
-        } else if mean >= SENTENCE_WORDS || announces_text(name) && are_phrases {
+        } else if mean >= SENTENCE_WORDS || (announces_text(name) && are_phrases) {
             is_varied || distinct >= MIN_SENTENCES
         } else {
             is_varied && (are_phrases || announces_text(name))

@@ -101,7 +101,7 @@ pub(super) fn fit(
             profiles.iter().flat_map(|profile| profile.inputs(detail)).collect();
         let fits = inputs.len() <= MIN_INPUTS.max(MAX_ENCODED_BYTES / count.max(1))
             && json::max_len(&inputs) <= MAX_JSON_BYTES;
-        if fits || detail.ramps < 2 && detail.categories <= FEW_TEXTS / 4 {
+        if fits || (detail.ramps < 2 && detail.categories <= FEW_TEXTS / 4) {
             return Ok((inputs, unused));
         }
         let categories = (detail.categories * 3 / 4).max(FEW_TEXTS / 4);

@@ -187,9 +187,9 @@ impl<'a> Candidates<'a> {
             // For `--init` there may be new classes beside them.
             let is_class = |column: &usize| {
                 of_classes.contains(column)
-                    || self.free.contains(column)
+                    || (self.free.contains(column)
                         && cells.is_flag(*column)
-                        && self.hints.has_inherited_inputs
+                        && self.hints.has_inherited_inputs)
             };
             return Some(OneHot::new(
                 cells.header(),
@@ -203,7 +203,7 @@ impl<'a> Candidates<'a> {
         let mut columns = Vec::new();
         for &column in self.free.iter().rev().skip_while(|column| {
             is_text(sheet, **column)
-                || is_id(&sheet.names()[**column]) && !holds_classes(sheet, **column)
+                || (is_id(&sheet.names()[**column]) && !holds_classes(sheet, **column))
         }) {
             let set = (0..sheet.rows()).filter(|row| bit(sheet.cell(*row, column)) == Some(true));
             if !cells.is_flag(column) || set.clone().any(|row| is_labelled[row]) {
@@ -258,7 +258,7 @@ impl<'a> Candidates<'a> {
                 Vec::from_iter(self.free.extract_if(.., |other| cells.are_alike(column, *other)));
             // Joined labels hardly repeat, so only free text speaks against such a column.
             let may_have_rivals = self.hints.expects_classes()
-                || is_text(sheet, column) && !may_name_label(&sheet.names()[column]);
+                || (is_text(sheet, column) && !may_name_label(&sheet.names()[column]));
             if self.settled.is_none() && may_have_rivals {
                 doubt = self.check_rivals(column)?;
             }

@@ -85,7 +85,7 @@ impl<'a> Numeral<'a> {
         // `12,-` is a round price, and `12-` a negative number.
         let is_negative = before.contains(MINUS)
             || bracketed.is_some()
-            || dashed.is_some() && !digits.ends_with(['.', ',']);
+            || (dashed.is_some() && !digits.ends_with(['.', ',']));
         let is_sign = |letter: char| {
             letter.is_whitespace() || MINUS.contains(&letter) || "+(".contains(letter)
         };
@@ -171,9 +171,9 @@ fn is_suffix(text: &str) -> bool {
         .filter(|unit| unit.ends_with(char::is_alphabetic))
         .unwrap_or(text);
     text.is_empty()
-        || text.len() <= MAX_UNIT
+        || (text.len() <= MAX_UNIT
             && text.starts_with(begins_unit)
-            && !letters.contains(|letter: char| letter.is_ascii_digit() || ",;".contains(letter))
+            && !letters.contains(|letter: char| letter.is_ascii_digit() || ",;".contains(letter)))
 }
 
 #[cfg(test)]

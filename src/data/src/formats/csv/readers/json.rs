@@ -221,8 +221,8 @@ impl<'a> Objects<'a> {
             expected.is_list
                 || expected.needs(&name(column))
                 || label_rank(&name(column)).is_some()
-                || takes_last && last_flat == Some(*column)
-                || self.order.last() == Some(column) && may_name_label(&name(column))
+                || (takes_last && last_flat == Some(*column))
+                || (self.order.last() == Some(column) && may_name_label(&name(column)))
         };
         let filled = self.grid.filled_columns();
         self.nested.extend(
@@ -238,10 +238,10 @@ impl<'a> Objects<'a> {
             && !expected.is_question
             && !has_label;
         let needed = nested.iter().find(|name| {
-            expected.names.contains(name) || is_guessed && label_rank(name) == Some(0)
+            expected.names.contains(name) || (is_guessed && label_rank(name) == Some(0))
         });
         let is_wrapped =
-            self.order.is_empty() || self.rows == 1 && !expected.is_question && !expected.is_list;
+            self.order.is_empty() || (self.rows == 1 && !expected.is_question && !expected.is_list);
         if let Some(name) = needed.or(nested.first())
             && (needed.is_some() || is_wrapped)
         {

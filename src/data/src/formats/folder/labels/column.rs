@@ -107,9 +107,9 @@ impl Rows<'_> {
         let with_one = OneHot::new(self.header, &flags).rows_with(&self.table, 1);
         // A class may be called `label`. Among other columns, flags may as well describe the image.
         let are_classes = self.is_one_hot
-            || flags.len() > 2 && with_one == self.table.rows()
-            || flags.len() == others.len() && best.is_none_or(|best| best > 1)
-            || best.is_none() && with_one * 2 > self.table.rows();
+            || (flags.len() > 2 && with_one == self.table.rows())
+            || (flags.len() == others.len() && best.is_none_or(|best| best > 1))
+            || (best.is_none() && with_one * 2 > self.table.rows());
         if flags.len() > 1 && are_classes {
             return self.one_hot(&flags);
         }
@@ -149,7 +149,7 @@ impl Rows<'_> {
         let values = self.table.values(column);
         let repeats = values.len() * 2 <= self.table.rows();
         let fits = values.len() >= 2 && !values.iter().any(|value| is_quantity(value));
-        (repeats && (fits || is_alone) || is_alone && self.table.rows() < FEW_ROWS)
+        ((repeats && (fits || is_alone)) || (is_alone && self.table.rows() < FEW_ROWS))
             && !words(&self.header[column]).iter().any(|word| has_word(OTHERS, word))
     }
 
@@ -241,6 +241,6 @@ fn is_quantity(cell: &str) -> bool {
 /// Commas and spaces also occur in names, so they separate only what is a label elsewhere.
 fn is_several(label: &str, all: &BTreeSet<&str>, are_tags: bool) -> bool {
     label.contains(['|', ';'])
-        || label.contains(',') && label.split(',').any(|part| all.contains(part.trim()))
-        || label.contains(' ') && (are_tags || is_combination(label, ' ', all))
+        || (label.contains(',') && label.split(',').any(|part| all.contains(part.trim())))
+        || (label.contains(' ') && (are_tags || is_combination(label, ' ', all)))
 }

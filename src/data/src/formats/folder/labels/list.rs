@@ -123,7 +123,7 @@ impl<'a> List<'a> {
         }
         let may_be_unique = !hints.expects_classes()
             || split.is_some_and(|split| split != Split::Train)
-            || has_endings && is_certain(&column);
+            || (has_endings && is_certain(&column));
         let column = column.and_then(|column| {
             check_entries(&entries, &column, may_be_unique, finder)?;
             check_split(split_column, &rows, &column).map(|()| column)

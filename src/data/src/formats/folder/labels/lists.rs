@@ -184,7 +184,7 @@ fn choose<'a>(lists: &'a [List<'a>]) -> Result<Vec<(&'a List<'a>, &'a Column)>, 
                 let is_blank = own.len() == 1 && column.labels.len() > 2 * classes;
                 let is_same = chosen.iter().any(|(_, other)| other.name == column.name);
                 let is_other = !is_same && (!column.is_certain || own.is_disjoint(&known));
-                if !(own.is_empty() || is_extra && (is_blank || is_other)) {
+                if !(own.is_empty() || (is_extra && (is_blank || is_other))) {
                     if !list.is_test() {
                         known.extend(own);
                     }

@@ -149,7 +149,7 @@ fn labelled(
         lists => lists?,
     };
     let may_be_listed = named == Some(LabelSource::List)
-        || named.is_none() && (!are_classes || lists.rival_the_folders());
+        || (named.is_none() && (!are_classes || lists.rival_the_folders()));
     *quantity = if may_be_listed { lists.quantity() } else { None };
     let known = if test_only { &hints.classes[..] } else { &[] };
     let sources = Sources {
@@ -267,7 +267,7 @@ impl Sources<'_> {
         };
         if folders.may_be_classes()
             || seen.is_unclear
-            || folders == Folders::Containers && seen.is_in_split
+            || (folders == Folders::Containers && seen.is_in_split)
         {
             return Ok(Choice::Folders(None));
         }

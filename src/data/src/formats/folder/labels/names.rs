@@ -54,8 +54,8 @@ pub(super) fn read(paths: &[Path], known: &[String]) -> Result<Labels, String> {
     let total = training.clone().count();
     let labelled: usize = classes.values().map(|class| class.images).sum();
     let splits: BTreeSet<Split> = classes.keys().filter_map(|name| Split::of(name)).collect();
-    let are_classes = classes.len() > 1 && labelled >= MIN_AVERAGE * classes.len()
-        || !classes.is_empty() && classes.keys().all(|name| is_known(name));
+    let are_classes = (classes.len() > 1 && labelled >= MIN_AVERAGE * classes.len())
+        || (!classes.is_empty() && classes.keys().all(|name| is_known(name)));
     let lacks_many = (total - labelled) * ONE_IN > total;
     let odd =
         if lacks_many { training.clone().find(|(_, label)| class(label).is_none()) } else { None };

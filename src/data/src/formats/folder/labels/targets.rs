@@ -132,7 +132,8 @@ impl Rows<'_> {
         others.retain(|column| !self.is_id(*column));
         let is_named =
             |column: &usize| list_rank(&self.header[*column]).is_some_and(|rank| rank <= 1);
-        if flags.len() > 1 && !others.iter().any(is_named) || flags.len() == 1 && others.is_empty()
+        if (flags.len() > 1 && !others.iter().any(is_named))
+            || (flags.len() == 1 && others.is_empty())
         {
             return Ok(self.flags(flags));
         }

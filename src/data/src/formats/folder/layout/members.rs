@@ -81,7 +81,7 @@ impl Finder<'_> {
             |folder: &Entry| self.hints.classes.iter().any(|class| folded(class) == name(folder));
         if !self.hints.behaviour().finds_inner_classes
             || outer.iter().all(is_known)
-            || outer.iter().all(is_date) && self.hints.labels.is_none()
+            || (outer.iter().all(is_date) && self.hints.labels.is_none())
         {
             return Ok(false);
         }

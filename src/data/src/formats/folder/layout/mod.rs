@@ -173,7 +173,7 @@ impl Finder<'_> {
         let is_certain =
             !self.hints.behaviour().finds_splits_by_content || (test.is_some() && !are_dates);
         let rivals = if is_certain { 0 } else { folders(entries).filter(is_rival).take(2).count() };
-        if classes == 0 || rivals == 2 || rivals == 1 && (are_dates || classes == 1) {
+        if classes == 0 || rivals == 2 || (rivals == 1 && (are_dates || classes == 1)) {
             return None;
         }
         let remark = (rivals == 1).then(|| {
@@ -260,7 +260,7 @@ impl Finder<'_> {
         let is_known =
             |entry: &Entry| self.hints.classes.iter().any(|class| folded(class) == name(entry));
         let inner = self.list(folder);
-        folders(&inner).next().is_none() || is_known(folder) && !folders(&inner).any(is_known)
+        folders(&inner).next().is_none() || (is_known(folder) && !folders(&inner).any(is_known))
     }
 
     fn has_images(&self, folder: &Entry, depth: usize) -> bool {
@@ -268,7 +268,7 @@ impl Finder<'_> {
         let mut files =
             inner.iter().filter(|entry| entry.kind == Kind::File && !is_ignored(&entry.name));
         files.any(|file| self.tree.medium().includes(&file.name))
-            || depth > 0 && folders(&inner).any(|entry| self.has_images(entry, depth - 1))
+            || (depth > 0 && folders(&inner).any(|entry| self.has_images(entry, depth - 1)))
     }
 
     /// An unreadable folder counts as empty.

@@ -172,7 +172,7 @@ fn check_formulas(
         };
         let is_unused = name.is_some_and(|name| {
             position(&expected.ignored, name).is_some()
-                || expected.is_question && !expected.needs(name)
+                || (expected.is_question && !expected.needs(name))
         });
         if !is_unused {
             let place = name.map_or(String::new(), |name| format!(" in `{}`", shown(name)));
