@@ -140,7 +140,6 @@ fn calendar_day(date: &str, is_day_first: bool) -> Option<(u32, u32, Option<u32>
     let [Some(first), Some(second), third, None] = std::array::from_fn(|_| words.next()) else {
         return None;
     };
-    let is_year = |word: &str| word.len() == 4 && word.parse::<u32>().is_ok();
     let (year, month, day) = match third {
         _ if is_year(first) => (first, second, third),
         None if is_year(second) => (second, first, None),
@@ -164,6 +163,10 @@ fn calendar_day(date: &str, is_day_first: bool) -> Option<(u32, u32, Option<u32>
         None => None,
     };
     Some((year, month, day))
+}
+
+fn is_year(word: &str) -> bool {
+    word.len() == 4 && word.parse::<u32>().is_ok()
 }
 
 /// An English name, or its first three letters or more.

@@ -41,9 +41,12 @@ pub fn serialize<S: Serializer>(inputs: &[Column], to: S) -> Result<S::Ok, S::Er
     entries.serialize(to)
 }
 
+fn malformed<E: Error>() -> E {
+    E::custom("the inputs of a text column are malformed")
+}
+
 /// Reads untrusted inputs.
 pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Column>, D::Error> {
-    let malformed = || D::Error::custom("the inputs of a text column are malformed");
     let mut inputs = Vec::new();
     let mut names = Vec::new();
     for entry in Vec::deserialize(from)? {

@@ -72,25 +72,26 @@ fn check_header(header: &[u8], layout: &Layout) -> Result<u64, Mismatch> {
         let expected = format!("the magic bytes {} of {}", hex(&magic), layout.noun);
         return Err(Mismatch::at(0, expected, hex(&header[..4])));
     }
-    let number = |at: usize| {
-        let bytes = &header[at..at + 4];
-        bytes.iter().fold(0_u32, |sum, &byte| sum << 8 | u32::from(byte))
-    };
     for (axis, &length) in layout.item.iter().enumerate() {
         let at = 8 + 4 * axis;
-        if number(at) != length {
+        if number(header, at) != length {
             let expected = format!("a side of {length} pixels");
-            return Err(Mismatch::at(at as u64, expected, number(at).to_string()));
+            return Err(Mismatch::at(at as u64, expected, number(header, at).to_string()));
         }
     }
     let size: u64 = layout.item.iter().map(|&length| u64::from(length)).product();
-    let count = number(4);
+    let count = number(header, 4);
     if count == 0 {
         return Err(Mismatch::at(4, format!("a count from 1 to {MAX_SAMPLES}"), count));
     }
     limits::check_split(count as usize, size as usize, "samples", "use a part of the set")
         .map_err(Mismatch::beyond)?;
     Ok(u64::from(count) * size)
+}
+
+fn number(header: &[u8], at: usize) -> u32 {
+    let bytes = &header[at..at + 4];
+    bytes.iter().fold(0_u32, |sum, &byte| sum << 8 | u32::from(byte))
 }
 
 fn hex(bytes: &[u8]) -> String {

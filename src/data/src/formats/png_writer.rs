@@ -12,8 +12,10 @@ pub fn png_file(
     let mut encoder = png::Encoder::new(&mut file, columns as u32, height as u32);
     encoder.set_color(if channels == 1 { png::ColorType::Grayscale } else { png::ColorType::Rgb });
     encoder.set_compression(png::Compression::Fast);
-    let pixel = |at: usize| planes.iter().skip(at).step_by(height * columns).copied();
-    let pixels: Vec<u8> = (0..height * columns).flat_map(pixel).collect();
+    let mut pixels = Vec::<u8>::with_capacity(planes.len());
+    for at in 0..height * columns {
+        pixels.extend(planes.iter().skip(at).step_by(height * columns));
+    }
     encoder.write_header()?.write_image_data(&pixels)?;
     Ok(file)
 }

@@ -115,7 +115,9 @@ impl Collector {
             ends: Vec::new(),
         };
         if let TargetForm::Flags(names) = form {
-            names.iter().try_for_each(|name| all.number_of(composed(name)).map(drop))?;
+            for name in names {
+                all.number_of(composed(name))?;
+            }
         }
         Ok(all)
     }

@@ -60,8 +60,9 @@ impl Joining {
     }
 
     fn items(self, cell: &str) -> Vec<String> {
-        let split = || cell.split(|sign| Some(sign) == self.separator).map(str::to_owned).collect();
-        let items = list_items(cell).unwrap_or_else(split);
+        let items = list_items(cell).unwrap_or_else(|| {
+            cell.split(|sign| Some(sign) == self.separator).map(str::to_owned).collect()
+        });
         let filled = items.iter().map(|item| item.trim()).filter(|item| !item.is_empty());
         filled.map(|item| composed(without_zero_fraction(item))).collect()
     }

@@ -39,7 +39,9 @@ pub(crate) fn unlabelled_marks(labels: &BTreeSet<&str>, hints: &Hints) -> Vec<&'
 
     let numbers = BTreeSet::from_iter(labels.iter().filter_map(|label| whole_number(label)));
     let known = BTreeSet::from_iter(hints.classes.iter().filter_map(|class| whole_number(class)));
-    let is_class = |mark: i64| {
+    let mut marks = Vec::new();
+    for text in MARKS {
+        let Some(mark) = whole_number(text) else { continue };
         let others = Vec::from_iter(numbers.iter().copied().filter(|other| *other != mark));
         let stands_apart = match others[..] {
             [] => labels.len() != 2,
@@ -48,10 +50,13 @@ pub(crate) fn unlabelled_marks(labels: &BTreeSet<&str>, hints: &Hints) -> Vec<&'
             }
             _ => false,
         };
-        known.contains(&mark)
-            || (numbers.contains(&mark) && (hints.insists_on_classes() || !stands_apart))
-    };
-    MARKS.into_iter().filter(|mark| !whole_number(mark).is_some_and(is_class)).collect()
+        let is_class = known.contains(&mark)
+            || (numbers.contains(&mark) && (hints.insists_on_classes() || !stands_apart));
+        if !is_class {
+            marks.push(text);
+        }
+    }
+    marks
 }
 
 fn whole_number(label: &str) -> Option<i64> {

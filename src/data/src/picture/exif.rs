@@ -15,26 +15,28 @@ const ORIENTATION: u16 = 0x0112;
 ///
 /// `Orientation::from_exif_chunk` would miss values stored as BYTE or LONG, and change the ids of such sets.
 pub(super) fn orientation(block: &[u8]) -> Option<Orientation> {
-    let number = |at: usize, length: usize| {
-        let bytes = block.get(at..)?.get(..length)?.iter();
-        let append = |number: usize, byte: &u8| number << 8 | usize::from(*byte);
-        match block.get(..4)? {
-            b"MM\0*" => Some(bytes.fold(0, append)),
-            b"II*\0" => Some(bytes.rfold(0, append)),
-            _ => None,
-        }
-    };
-    let directory = number(4, 4)?;
-    let mut entries = (0..number(directory, 2)?).map(|index| directory + 2 + 12 * index);
-    let entry = entries.find(|entry| number(*entry, 2) == Some(ORIENTATION.into()))?;
-    let length = match (number(entry + 2, 2)?, number(entry + 4, 4)?) {
+    let directory = number(block, 4, 4)?;
+    let mut entries = (0..number(block, directory, 2)?).map(|index| directory + 2 + 12 * index);
+    let entry = entries.find(|entry| number(block, *entry, 2) == Some(ORIENTATION.into()))?;
+    let length = match (number(block, entry + 2, 2)?, number(block, entry + 4, 4)?) {
         (1, 1) => 1,
         (3, 1) => 2,
         (4, 1) => 4,
         _ => return None,
     };
-    let value = u8::try_from(number(entry + 8, length)?).ok()?;
+    let value = u8::try_from(number(block, entry + 8, length)?).ok()?;
     Orientation::from_exif(value).filter(|orientation| *orientation != Orientation::NoTransforms)
+}
+
+/// The number of `length` bytes at `at`, in the byte order of the block.
+fn number(block: &[u8], at: usize, length: usize) -> Option<usize> {
+    let bytes = block.get(at..)?.get(..length)?.iter();
+    let append = |number: usize, byte: &u8| number << 8 | usize::from(*byte);
+    match block.get(..4)? {
+        b"MM\0*" => Some(bytes.fold(0, append)),
+        b"II*\0" => Some(bytes.rfold(0, append)),
+        _ => None,
+    }
 }
 
 /// Rotates or mirrors each plane in place, and returns the new dimensions.

@@ -33,9 +33,6 @@ pub(super) fn decode(
 }
 
 fn page(bytes: &[u8], target: Target, converter: &mut Converter) -> Result<Raster, ImageFlaw> {
-    let flaw = |error| {
-        if matches!(error, TiffError::UnsupportedError(_)) { UNSUPPORTED } else { damaged(error) }
-    };
     let mut decoder = Decoder::new(Cursor::new(bytes)).map_err(flaw)?;
     let palette = decoder.get_tag_u16_vec(Tag::ColorMap).ok().filter(|palette| palette.len() >= 3);
     let as_grey = palette.as_ref().and_then(|_| without_palette(bytes));
@@ -95,6 +92,10 @@ fn page(bytes: &[u8], target: Target, converter: &mut Converter) -> Result<Raste
         pixels = converter.on_ground(&pixels, dims.channels);
     }
     Ok(Raster { dims, scale: 1, pixels })
+}
+
+fn flaw(error: TiffError) -> ImageFlaw {
+    if matches!(error, TiffError::UnsupportedError(_)) { UNSUPPORTED } else { damaged(error) }
 }
 
 /// A copy of the file that is declared grey: the decoder refuses palettes, but then gives the indices.

@@ -69,21 +69,22 @@ impl Background {
         let mut papers: Vec<u8> = classes.iter().flatten().map(|levels| levels.edge[1]).collect();
         papers.sort_unstable();
         let Some(&paper) = papers.get(papers.len() / 2) else { return Self::Varied };
-        let count = |class: &[Levels], light| {
-            class
-                .iter()
-                .filter(|levels| !levels.is_blank() && levels.is_on_light() == Some(light))
-                .count()
-        };
-        let agree = |light: bool| {
-            classes.iter().all(|class| count(class, !light) * 20 <= class.len())
-                && classes.iter().map(|class| count(class, light)).sum::<usize>() * 3
-                    >= papers.len() * 2
-        };
-        match paper > u8::MAX / 2 {
-            true if agree(true) => Self::Light(paper),
-            false if agree(false) => Self::Dark(paper),
-            _ => Self::Varied,
+        let is_light = paper > u8::MAX / 2;
+        let mut agreeing = 0;
+        for class in &classes {
+            let sides =
+                class.iter().filter(|levels| !levels.is_blank()).filter_map(Levels::is_on_light);
+            if sides.clone().filter(|side| *side != is_light).count() * 20 > class.len() {
+                return Self::Varied;
+            }
+            agreeing += sides.filter(|side| *side == is_light).count();
+        }
+        if agreeing * 3 < papers.len() * 2 {
+            Self::Varied
+        } else if is_light {
+            Self::Light(paper)
+        } else {
+            Self::Dark(paper)
         }
     }
 

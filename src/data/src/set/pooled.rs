@@ -118,9 +118,9 @@ impl Data {
             Some(split.with_labels(own.collect::<Option<_>>()?))
         };
         let splits = [relabelled(self.train_split())?, relabelled(self.test_split())?];
-        let plain = || Manifest::of(self.shape().dims(), &[], 0);
-        let outline = self.outline().cloned().unwrap_or_else(plain).with_names(names);
-        let data = Self::of_manifest(self.kind(), outline, splits);
+        let outline =
+            self.outline().cloned().unwrap_or_else(|| Manifest::of(self.shape().dims(), &[], 0));
+        let data = Self::of_manifest(self.kind(), outline.with_names(names), splits);
         Some(Self { content: data.content, ..self.clone() })
     }
 }

@@ -144,13 +144,14 @@ fn origin(name: &[u8]) -> String {
     let stem = name.rsplit_once('.').map_or(&*name, |(stem, _)| stem);
     let words: Vec<&str> =
         stem.split(['/', '_', '-', '.', ' ']).filter(|word| !word.is_empty()).collect();
-    let is_marker = |word: &&str| {
-        has_word(MARKERS, word.trim_end_matches(|letter: char| letter.is_ascii_digit()))
-    };
     let before = &words[..words.iter().rposition(is_marker).unwrap_or(words.len())];
     let end =
         before.iter().rposition(|word| !is_marker(word)).map_or(before.len(), |last| last + 1);
     if end == 0 { words.join("_") } else { words[..end].join("_") }
+}
+
+fn is_marker(word: &&str) -> bool {
+    has_word(MARKERS, word.trim_end_matches(|letter: char| letter.is_ascii_digit()))
 }
 
 #[cfg(test)]

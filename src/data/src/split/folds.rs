@@ -77,8 +77,9 @@ pub fn folds(labels: &[Label], groups: &[u32], count: usize) -> Folds {
             dealt[class_of(sample)].counts[fold] += 1;
         }
     }
-    let is_used = |fold: &u32| dealt.iter().any(|class| class.counts[*fold as usize] > 0);
-    Folds { fold_of, numbers: Vec::from_iter((0..count as u32).filter(is_used)).into_iter() }
+    let mut numbers = Vec::from_iter(0..count as u32);
+    numbers.retain(|fold| dealt.iter().any(|class| class.counts[*fold as usize] > 0));
+    Folds { fold_of, numbers: numbers.into_iter() }
 }
 
 #[cfg(test)]

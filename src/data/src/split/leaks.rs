@@ -49,11 +49,6 @@ pub(crate) fn row_leak_warning(
         *end += column.len();
         Some((*end - column.len()..*end, column[0].text.is_none()))
     });
-    // The mean of ramps is a number's rank.
-    let level = |row: &[u8], column: &Range<usize>| {
-        (row[column.clone()].iter().map(|byte| usize::from(*byte)).sum::<usize>() / column.len())
-            as u8
-    };
     let is_measured = |(column, is_numeric): &(Range<usize>, bool)| {
         let mut values = BTreeSet::new();
         *is_numeric
@@ -80,15 +75,17 @@ pub(crate) fn row_leak_warning(
     Some(warning(percent, "rows", advice, "Name related rows in a column `group`", hints))
 }
 
+/// The mean of a column's inputs. For ramps, that is the rank of its number.
+fn level(row: &[u8], column: &Range<usize>) -> u8 {
+    (row[column.clone()].iter().map(|byte| usize::from(*byte)).sum::<usize>() / column.len()) as u8
+}
+
 /// Compares some test images with all training images of their classes. `thumbnail` gives that of a row.
 pub(crate) fn image_leak_warning(
     [train, test]: &[Vec<Sample<'_>>; 2],
     thumbnail: &dyn Fn(usize) -> Thumbnail,
     hints: &Hints,
 ) -> Option<Remark> {
-    let is_copied = |sorted: &[u64]| {
-        sorted.first().is_some_and(|nearest| *nearest < UNRELATED / 50) || has_gap(sorted, 2)
-    };
     if test.len() < MIN_EXAMINED {
         return None;
     }
@@ -113,6 +110,11 @@ pub(crate) fn image_leak_warning(
     let advice = format!("put photos of other scenes into {folder}");
     (percent >= 30)
         .then(|| warning(percent, "images", &advice, "Add photos of other scenes", hints))
+}
+
+/// Whether an image with these sorted distances to its class has a near copy.
+fn is_copied(sorted: &[u64]) -> bool {
+    sorted.first().is_some_and(|nearest| *nearest < UNRELATED / 50) || has_gap(sorted, 2)
 }
 
 fn warning(percent: usize, noun: &str, advice: &str, plain_advice: &str, hints: &Hints) -> Remark {

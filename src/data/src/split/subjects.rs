@@ -102,10 +102,9 @@ pub(super) fn find(
 
 /// All that gives most photos a key: columns with the largest groups first, then folders from the outermost, then names.
 fn candidates(samples: &[Sample<'_>], names: &[&[u8]], columns: &[ListColumn]) -> Vec<Subjects> {
-    let new = |source, keys, are_named| Subjects { source, keys, are_named, are_used: false };
     let mut all = Vec::new();
     for ListColumn { name, is_subject, is_id, cells } in columns {
-        let mut subjects = new(GroupBy::Column(name.clone()), cells.clone(), *is_subject);
+        let mut subjects = Subjects::new(GroupBy::Column(name.clone()), cells.clone(), *is_subject);
         // `lesion_id` names a subject if each has one class, as `camera_id` has not.
         subjects.are_named |= *is_id && subjects.pairs(samples) * 9 <= subjects.count() * 10;
         all.push(subjects);
@@ -116,7 +115,7 @@ fn candidates(samples: &[Sample<'_>], names: &[&[u8]], columns: &[ListColumn]) -
     let mut add = |source, are_named, key: &dyn Fn(&str) -> Option<String>| {
         let keys: Vec<_> = paths.iter().map(|path| key(path)).collect();
         if keys.iter().flatten().count() * 2 > samples.len() {
-            all.push(new(source, keys, are_named));
+            all.push(Subjects::new(source, keys, are_named));
         }
     };
     for level in 0..MAX_LEVELS {
@@ -129,6 +128,10 @@ fn candidates(samples: &[Sample<'_>], names: &[&[u8]], columns: &[ListColumn]) -
 }
 
 impl Subjects {
+    fn new(source: GroupBy, keys: Vec<Option<String>>, are_named: bool) -> Self {
+        Self { source, keys, are_named, are_used: false }
+    }
+
     fn count(&self) -> usize {
         self.keys.iter().flatten().collect::<BTreeSet<_>>().len()
     }

@@ -177,9 +177,10 @@ impl SampleStore {
     }
 
     fn write_to_file(&self, bytes: &[u8]) -> io::Result<u64> {
-        let create = || tempfile::tempfile_in(&self.folder).or_else(|_| tempfile::tempfile()).ok();
-        let mut file =
-            self.file.get_or_init(create).as_ref().ok_or(io::ErrorKind::PermissionDenied)?;
+        let file = self.file.get_or_init(|| {
+            tempfile::tempfile_in(&self.folder).or_else(|_| tempfile::tempfile()).ok()
+        });
+        let mut file = file.as_ref().ok_or(io::ErrorKind::PermissionDenied)?;
         file.seek(SeekFrom::End(0))?;
         file.write_all(bytes)?;
         // Another process may have appended since the seek.

@@ -236,8 +236,10 @@ fn encode_in_memory(
     let [train_split, test_split] =
         encode([(sheet, train), (test_sheet, test)], &inputs, hints, &mut texts, remarks, watch)?;
     let targets = |table: &LabelledRows, samples: &[Sample<'_>], offset: usize| {
-        let position = |sample: &Sample<'_>| table.rows.partition_point(|row| *row < sample.row);
-        learnt.select(samples.iter().map(|sample| offset + position(sample)))
+        let positions = samples
+            .iter()
+            .map(|sample| offset + table.rows.partition_point(|row| *row < sample.row));
+        learnt.select(positions)
     };
     let test_offset = if tables.test.is_some() { first.rows.len() } else { 0 };
     let splits = [
@@ -435,9 +437,9 @@ fn encode(
             watch(FITTED + (WHOLE - FITTED) * (done - 1) / all, WHOLE);
         }
         if Column::texts(inputs).next().is_some() {
-            rows.iter()
-                .try_for_each(|sample| texts.push_row(encoder.texts(sample.row)))
-                .map_err(unreadable(sheet.file()))?;
+            for sample in rows {
+                texts.push_row(encoder.texts(sample.row)).map_err(unreadable(sheet.file()))?;
+            }
         }
         let labels = rows.iter().map(|row| row.label).collect();
         Ok::<_, DataError>(Split::new(Images { width, pixels }, labels))

@@ -150,24 +150,27 @@ fn identities(
 }
 
 fn fingerprints(sheet: &Sheet, columns: &[usize]) -> Vec<Fingerprint> {
-    let of_batch = |batch: usize| -> Vec<Fingerprint> {
-        let mut bytes = Vec::new();
-        let mut all = Vec::with_capacity(BATCH);
-        for row in (batch * BATCH..sheet.rows()).take(BATCH) {
-            bytes.clear();
-            for &column in columns {
-                match sheet.number(row, column) {
-                    Some(number) => bytes.extend(rounded(number).to_le_bytes()),
-                    None => push_text(sheet.text(row, column), &mut bytes),
-                }
-                bytes.push(b'\n');
-            }
-            all.push(fingerprint(blake3::hash(&bytes).as_bytes()));
-        }
-        all
-    };
+    let batches = sheet.rows().div_ceil(BATCH);
     let cells = sheet.rows() * columns.len();
-    threads::map(sheet.rows().div_ceil(BATCH), cells, of_batch, &mut |_| {}).concat()
+    threads::map(batches, cells, |batch| batch_fingerprints(sheet, columns, batch), &mut |_| {})
+        .concat()
+}
+
+fn batch_fingerprints(sheet: &Sheet, columns: &[usize], batch: usize) -> Vec<Fingerprint> {
+    let mut bytes = Vec::new();
+    let mut all = Vec::with_capacity(BATCH);
+    for row in (batch * BATCH..sheet.rows()).take(BATCH) {
+        bytes.clear();
+        for &column in columns {
+            match sheet.number(row, column) {
+                Some(number) => bytes.extend(rounded(number).to_le_bytes()),
+                None => push_text(sheet.text(row, column), &mut bytes),
+            }
+            bytes.push(b'\n');
+        }
+        all.push(fingerprint(blake3::hash(&bytes).as_bytes()));
+    }
+    all
 }
 
 /// Spreadsheets change the case of `true`, and the order of a date's parts, so neither counts.

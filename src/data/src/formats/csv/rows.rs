@@ -144,8 +144,9 @@ impl LabelledRows {
     ) -> Result<Self, DataError> {
         let rows = filter.select(&sheet, column, hints)?;
         let remarks = sheet.remarks().into_iter().chain(LeftOut::from(&rows).remarks()).collect();
-        let is_by_value = |other| hints.may_reorder() && other != column;
-        let hashes = hashes(&sheet, &rows, filter.targets.as_ref(), is_by_value);
+        let hashes = hashes(&sheet, &rows, filter.targets.as_ref(), |other| {
+            hints.may_reorder() && other != column
+        });
         Ok(Self { sheet, column, rows, filter, unused, hashes, remarks })
     }
 
@@ -167,7 +168,7 @@ impl LabelledRows {
     }
 
     /// The rows in an order that does not depend on that of the file.
-    pub(super) fn by_hash(&self) -> impl Iterator<Item = usize> {
+    pub(super) fn by_hash(&self) -> impl Iterator<Item = usize> + Clone {
         self.hashes.iter().map(|(_, row)| *row)
     }
 

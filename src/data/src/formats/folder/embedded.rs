@@ -60,6 +60,10 @@ fn open(file: &Path) -> Result<ParquetFile, DataError> {
     ParquetFile::open(file).map_err(refusal(file))
 }
 
+fn has_parquet_ending(name: &[u8]) -> bool {
+    ending(name, &["parquet"]).is_some()
+}
+
 fn photo(bytes: Option<&[u8]>) -> Result<&[u8], ImageFlaw> {
     match bytes {
         None => Err(ImageFlaw::Damaged("its row has no photo".to_owned())),
@@ -80,10 +84,9 @@ impl Shards {
             all.files.push(path.to_owned());
             return Some(all);
         }
-        let is_parquet = |name: &[u8]| ending(name, &["parquet"]).is_some();
         let (first, _) = all_files(&FileTree::preview(path).ok()?, Behaviour::default()).ok()?;
         if first.iter().filter(|file| is_photo(&file.name)).count() >= PREVIEW_PHOTOS
-            || !first.iter().any(|file| is_parquet(&file.name))
+            || !first.iter().any(|file| has_parquet_ending(&file.name))
         {
             return None;
         }
@@ -93,7 +96,9 @@ impl Shards {
         for file in files {
             let whole = path.join(path_from_bytes(&file.name));
             // A damaged shard stays, so that reading it names the damage.
-            match is_parquet(&file.name).then(|| open(&whole).map(|file| file.photo_column())) {
+            match has_parquet_ending(&file.name)
+                .then(|| open(&whole).map(|file| file.photo_column()))
+            {
                 None | Some(Ok(None)) => all.unused.push(file.path().into_owned()),
                 Some(column) => {
                     has_photos |= column.is_ok();

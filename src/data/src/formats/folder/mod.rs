@@ -129,13 +129,12 @@ pub fn images_below(
     path: &Path,
     each: &mut OnImage<'_>,
 ) -> Option<Result<Option<String>, DataError>> {
-    let mut go_on = |path, bytes: Result<&[u8], _>| {
-        each(path, bytes);
-        true
-    };
     is_container(path).then(|| {
         let images = ImageList::open(path)?;
-        images.read(&mut go_on)?;
+        images.read(&mut |path, bytes| {
+            each(path, bytes);
+            true
+        })?;
         Ok(images.remark())
     })
 }
@@ -151,18 +150,12 @@ pub fn image_paths(folder: &Path) -> Option<Vec<PathBuf>> {
 /// A hash of the paths, sizes and modification times of the files, and of their labels.
 pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<String> {
     let mut all = blake3::Hasher::new();
-    let mut add = |path: &Path| {
-        let file = path.metadata().ok()?;
-        let changed = file.modified().ok()?.duration_since(UNIX_EPOCH).ok()?.as_nanos();
-        all.update(format!("{path:?} {} {changed}", file.len()).as_bytes());
-        Some(())
-    };
     if path.is_dir() {
         let found = inventory(&open_tree(path, hints).ok()?, reading.test_only, hints).ok()?;
-        found.splits.iter().flatten().try_for_each(|image| match &image.location {
-            Address::Path(file) => add(file),
-            Address::Entry(_) => None,
-        })?;
+        for image in found.splits.iter().flatten() {
+            let Address::Path(file) = &image.location else { return None };
+            add_file(&mut all, file)?;
+        }
         // A list can change the labels and the split of the same files.
         let labels =
             found.splits.map(|images| images.iter().map(|image| image.class).collect::<Vec<_>>());
@@ -177,13 +170,20 @@ pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<Str
             all.update(target.key().as_bytes());
         }
     } else {
-        add(&path.canonicalize().ok()?)?;
+        add_file(&mut all, &path.canonicalize().ok()?)?;
         // The key of the cache does not tell `--task classification` from no task.
         if hints.insists_on_classes() && !hints.are_classes {
             all.update(b"classification");
         }
     }
     Some(all.finalize().to_hex().to_string())
+}
+
+fn add_file(all: &mut blake3::Hasher, path: &Path) -> Option<()> {
+    let file = path.metadata().ok()?;
+    let changed = file.modified().ok()?.duration_since(UNIX_EPOCH).ok()?.as_nanos();
+    all.update(format!("{path:?} {} {changed}", file.len()).as_bytes());
+    Some(())
 }
 
 #[cfg(test)]

@@ -113,9 +113,9 @@ fn collect(
     reading: &Reading,
 ) -> Result<(Vec<String>, Targets), String> {
     let mut collector = Collector::new(&target.form)?;
-    images
-        .iter()
-        .try_for_each(|image| collector.push(SampleTarget::from_cell(&cells[image.class])))?;
+    for image in images {
+        collector.push(SampleTarget::from_cell(&cells[image.class]))?;
+    }
     collector.finish(&target.column, reading.test_only)
 }
 
@@ -154,12 +154,12 @@ pub(super) fn load(
     let pass = Pass { files: &files, workspace, reading, training_photos, max_bytes };
     let Decoded { findings, dims, tones } = pass.run(hints, &mut remarks, watch)?;
     let hashes = findings.hashes();
-    let place = |row: usize| {
-        let image @ ListedFile { name, .. } = &images[row];
-        let key = if has_test_split { name.as_slice() } else { hashes[row].as_ref()?.as_slice() };
-        hashes[row].map(|_| Sample { label: label_of(&set, image), key, row })
-    };
-    let samples: Vec<_> = (0..images.len()).filter_map(place).collect();
+    let mut samples = Vec::new();
+    for (row, (image, hash)) in images.iter().zip(&hashes).enumerate() {
+        let Some(hash) = hash else { continue };
+        let key = if has_test_split { &image.name[..] } else { hash };
+        samples.push(Sample { label: label_of(&set, image), key, row });
+    }
     let labels: BTreeSet<Label> = samples.iter().map(|image| image.label).collect();
     let lacks_class = images.iter().any(|image| !labels.contains(&label_of(&set, image)));
     let photos = Photos {

@@ -44,12 +44,12 @@ impl Dtype {
     }
 
     fn number(self, bytes: &[u8]) -> f64 {
-        let bits = |bits: u64, &byte: &u8| bits << 8 | u64::from(byte);
-        let bits = if self.big_endian {
-            bytes.iter().fold(0, bits)
-        } else {
-            bytes.iter().rev().fold(0, bits)
-        };
+        let mut word = [0; 8];
+        word[..bytes.len()].copy_from_slice(bytes);
+        if self.big_endian {
+            word[..bytes.len()].reverse();
+        }
+        let bits = u64::from_le_bytes(word);
         match self.category {
             Category::Unsigned => bits as f64,
             Category::Signed => {

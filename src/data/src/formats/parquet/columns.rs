@@ -74,19 +74,15 @@ fn role(field: &Field, feature: &Value, start: &Start) -> io::Result<Role> {
     if field.name.starts_with("__index_level_") {
         return Ok(Role::Unread);
     }
-    let member = |name| {
-        let mut members = field.leaves.iter().filter(|leaf| leaf.depth == 1 && !leaf.is_list());
-        members.find(|leaf| leaf.descriptor.name() == name).cloned()
-    };
     if let Some(bytes) =
-        member("bytes").filter(|leaf| matches!(leaf.kind, Kind::Bytes | Kind::Null))
+        member(field, "bytes").filter(|leaf| matches!(leaf.kind, Kind::Bytes | Kind::Null))
     {
         let is_photo = match feature["_type"].as_str() {
             Some(name) => name == "Image",
             None => matches!(start.content(&bytes)?, Content::Photo | Content::Nothing),
         };
         return Ok(if is_photo {
-            Role::Photos { bytes, path: member("path") }
+            Role::Photos { bytes, path: member(field, "path") }
         } else {
             Role::Unread
         });
@@ -124,6 +120,11 @@ fn role(field: &Field, feature: &Value, start: &Start) -> io::Result<Role> {
         leaf.kind = Kind::Class(names);
     }
     Ok(Role::Cells(leaf))
+}
+
+fn member(field: &Field, name: &str) -> Option<Leaf> {
+    let mut members = field.leaves.iter().filter(|leaf| leaf.depth == 1 && !leaf.is_list());
+    members.find(|leaf| leaf.descriptor.name() == name).cloned()
 }
 
 /// Of a `ClassLabel`, or of a list of them in either of its notations.

@@ -1,7 +1,6 @@
 //! Values as text, spelt as pandas writes them to a CSV file.
 
-use std::fmt::Write;
-use std::sync::Arc;
+use std::{fmt::Write, sync::Arc};
 
 use half::f16;
 use parquet::data_type::{AsBytes, ByteArray, FixedLenByteArray, Int96};
@@ -233,8 +232,9 @@ fn time(nanoseconds: i64, out: &mut String) {
 fn padded(before: &str, number: i64, width: u32, out: &mut String) {
     out.push_str(before);
     if (0..10_i64.pow(width)).contains(&number) {
-        let digit = |place| char::from(b'0' + (number / 10_i64.pow(place) % 10) as u8);
-        out.extend((0..width).rev().map(digit));
+        for place in (0..width).rev() {
+            out.push(char::from(b'0' + (number / 10_i64.pow(place) % 10) as u8));
+        }
     } else {
         out.push_str(itoa::Buffer::new().format(number));
     }

@@ -145,10 +145,11 @@ fn check(units: &[NalUnit<'_>], allowance: &mut Allowance) -> Result<Sequence, I
     let sequence = sequence.ok_or_else(|| damaged("a tile has no valid parameters"))?;
     let slices = units.iter().filter(|unit| unit.nal_unit_type.is_vcl());
     let starts = slices.clone().filter(|slice| Reader::new(&slice.rbsp).flag() == Some(true));
-    let stands_alone = |kind: NalUnitType| {
-        kind.is_idr() || (kind.is_irap() && sequence.area <= MAX_AREA_WITH_REFERENCES)
-    };
-    if starts.count() > 1 || !slices.clone().all(|slice| stands_alone(slice.nal_unit_type)) {
+    let stand_alone = slices
+        .clone()
+        .map(|slice| slice.nal_unit_type)
+        .all(|kind| kind.is_idr() || (kind.is_irap() && sequence.area <= MAX_AREA_WITH_REFERENCES));
+    if starts.count() > 1 || !stand_alone {
         return Err(ImageFlaw::UNUSUAL_HEIC);
     }
     let work = sequence.area.max(MIN_SLICE_WORK).saturating_mul(slices.clone().count());

@@ -62,12 +62,14 @@ pub(super) fn hold_out<'a>(
     share: f64,
     is_eligible: &dyn Fn(&Sample<'_>) -> bool,
 ) -> [Vec<Sample<'a>>; 2] {
-    let member = |(sample, at): (&Sample<'_>, u32)| Member {
-        position: identities[sample.row].group,
-        label: sample.label,
-        sample: at,
-    };
-    let mut members: Vec<_> = samples.iter().zip(0..).map(member).collect();
+    let mut members = Vec::with_capacity(samples.len());
+    for (sample, at) in samples.iter().zip(0..) {
+        members.push(Member {
+            position: identities[sample.row].group,
+            label: sample.label,
+            sample: at,
+        });
+    }
     members.sort_unstable();
     let eligible: Vec<bool> = samples.iter().map(is_eligible).collect();
     let is_eligible = |group: &Group| group.iter().all(|member| eligible[member.sample as usize]);

@@ -180,13 +180,15 @@ fn is_common_cjk(sample: &[u8], encoding: &'static Encoding) -> bool {
 
 /// The detector lacks Mac Roman, whose small accented letters would be capitals and signs within a word.
 fn is_mac_roman(words: &[&[u8]]) -> bool {
-    let is_telling = |three: &[u8]| {
-        three[0].is_ascii_alphabetic()
-            && matches!(three[1], 0x87..=0x8a | 0x8c..=0x90 | 0x9f)
-            && three.iter().any(u8::is_ascii_lowercase)
-    };
     words.iter().all(|word| is_mostly_ascii(word) && word.iter().all(|byte| *byte < 0xe0))
-        && words.iter().any(|word| [word, &b" "[..]].concat().windows(3).any(is_telling))
+        && words.iter().any(|word| [word, &b" "[..]].concat().windows(3).any(has_mac_letter))
+}
+
+/// Whether the middle byte is a small accented letter of Mac Roman within a word.
+fn has_mac_letter(three: &[u8]) -> bool {
+    three[0].is_ascii_alphabetic()
+        && matches!(three[1], 0x87..=0x8a | 0x8c..=0x90 | 0x9f)
+        && three.iter().any(u8::is_ascii_lowercase)
 }
 
 fn is_mostly_ascii(word: &[u8]) -> bool {

@@ -132,12 +132,15 @@ impl Parsed {
             Vec::from_iter((0..self.header.len()).filter(|column| !one_hot.contains(*column)));
         let mut records = Records::default();
         for row in 0..self.records.count() {
-            let cell = |column| self.records.cell(row, column);
-            let label = Vec::from_iter(one_hot.labels(cell)).join("|");
+            let label =
+                Vec::from_iter(one_hot.labels(|column| self.records.cell(row, column))).join("|");
             let surplus = self.records.cells(row).skip(self.header.len());
             records.push_changed(
                 self.records.line(row),
-                kept.iter().map(|column| cell(*column)).chain([label.as_str()]).chain(surplus),
+                kept.iter()
+                    .map(|column| self.records.cell(row, *column))
+                    .chain([label.as_str()])
+                    .chain(surplus),
             );
         }
         Self {

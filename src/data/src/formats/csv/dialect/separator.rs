@@ -56,18 +56,18 @@ pub(super) fn detect<'a>(text: &'a str, expected: &Expected) -> (Syntax, &'a str
                 records = read(sample, syntax, SAMPLE_ROWS);
             }
             let (score, width) = score(&records);
-            let is_even = |from| (from..records.count()).all(|row| records.width(row) == width);
             let is_usual = USUAL_SEPARATORS.contains(&separator.into());
             // Sentences below a single name are one column.
             if score == 0.0
                 || (is_standard
                     && !is_usual
                     && records.width(0) == 1
-                    && !is_even(records.count() / 2))
+                    && !is_even(&records, records.count() / 2, width))
             {
                 continue;
             }
-            let is_valid = syntax.is_standard && found.faults == 0 && is_usual && is_even(0);
+            let is_valid =
+                syntax.is_standard && found.faults == 0 && is_usual && is_even(&records, 0, width);
             let rank = (is_valid, score * weight);
             if rank > best_rank {
                 best = Syntax { width, ..syntax };
@@ -76,6 +76,11 @@ pub(super) fn detect<'a>(text: &'a str, expected: &Expected) -> (Syntax, &'a str
         }
     }
     (best, text)
+}
+
+/// Whether all rows from `first` on have this width.
+fn is_even(records: &Records, first: usize, width: usize) -> bool {
+    (first..records.count()).all(|row| records.width(row) == width)
 }
 
 /// Whether the only column that a model reads is alone in the header.

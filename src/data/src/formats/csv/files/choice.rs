@@ -278,13 +278,10 @@ fn is_twin(one: &Candidate, other: &Candidate) -> bool {
 
 /// The one table where none is named `train`.
 fn only<'a>(path: &Path, tables: &'a [Candidate]) -> Result<&'a Candidate, DataError> {
-    let rank = |table: &Candidate| {
-        table
-            .rank(&TEST_NAMES)
-            .is_none()
-            .then(|| (table.name.confidence.max(Confidence::Other), table.depth()))
-    };
-    let mut found = best(tables, rank);
+    let mut found = best(tables, |table| {
+        let is_test = table.rank(&TEST_NAMES).is_some();
+        (!is_test).then(|| (table.name.confidence.max(Confidence::Other), table.depth()))
+    });
     found.sort_by_key(|table| table.name.confidence);
     match &found[..] {
         [] => Err(refused(path, "it has a table to test on, but none to train on; add train.csv")),

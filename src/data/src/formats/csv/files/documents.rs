@@ -188,11 +188,12 @@ pub fn documents_as_csv(path: &Path) -> Result<(Vec<u8>, Vec<String>), DataError
             refused(path, "the texts have no labels; sort them into a folder for each class")
         })?;
     let mut table = Spreadsheet::new(b',');
-    let of_split = |cell| test.is_some().then_some(cell);
-    table.row(train.names()[1..].iter().map(String::as_str).chain(of_split("split")));
+    table.row(
+        train.names()[1..].iter().map(String::as_str).chain(test.is_some().then_some("split")),
+    );
     for (sheet, split) in [&train].into_iter().chain(&test).zip(["train", "test"]) {
         for row in 0..sheet.rows() {
-            table.row(sheet.record(Ok(row)).skip(1).chain(of_split(split)));
+            table.row(sheet.record(Ok(row)).skip(1).chain(test.is_some().then_some(split)));
         }
     }
     Ok((table.finish(), remarks.iter().map(Remark::to_string).collect()))

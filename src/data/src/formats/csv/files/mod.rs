@@ -238,12 +238,16 @@ fn mark_warning(marks: &[&str], labels: &BTreeSet<&str>) -> Option<Remark> {
 /// Whether the labels of a test split only stand in for the true ones.
 fn are_withheld(labels: &BTreeSet<&str>, trained: &BTreeSet<&str>, hints: &Hints) -> bool {
     let marks = unlabelled_marks(trained, hints);
-    let is_placeholder = |label: &str| {
-        hints.behaviour().finds_unlabelled
-            && !trained.contains(label)
-            && (is_missing(label) || has_word(PLACEHOLDERS, &folded(label)))
-    };
-    labels.iter().all(|label| *label == "?" || marks.contains(label) || is_placeholder(label))
+    let has_placeholders = hints.behaviour().finds_unlabelled;
+    labels.iter().all(|label| {
+        *label == "?"
+            || marks.contains(label)
+            || (has_placeholders && !trained.contains(label) && is_placeholder(label))
+    })
+}
+
+fn is_placeholder(label: &str) -> bool {
+    is_missing(label) || has_word(PLACEHOLDERS, &folded(label))
 }
 
 /// Tests on the last split that has labels; `None` if no row is for training.

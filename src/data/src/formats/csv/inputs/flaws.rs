@@ -30,24 +30,15 @@ impl Flaws {
         rows: &[usize],
         width: usize,
     ) -> Vec<u8> {
-        let sheet = encoder.sheet();
-        let of_batch = |batch: usize| {
-            let mut flaws = Self::default();
-            let mut bytes = Vec::new();
-            for &row in rows[batch * BATCH..].iter().take(BATCH) {
-                flaws.short_rows.add(Tally::of(encoder.is_short(row).then(|| sheet.line(row))));
-                encoder.encode(row, &mut bytes, |odd| {
-                    if odd.is_numeric && flaws.odd_cells.add(Tally::of([sheet.line(row)])) {
-                        flaws.first_odd_cell = odd.in_words(sheet);
-                    }
-                });
-            }
-            (flaws, bytes)
-        };
+        let batches = Vec::from_iter(rows.chunks(BATCH));
+        let encoded = threads::map(
+            batches.len(),
+            rows.len() * width,
+            |at| Self::encode_batch(encoder, batches[at]),
+            &mut |_| {},
+        );
         let mut all = Vec::with_capacity(rows.len() * width);
-        for (flaws, bytes) in
-            threads::map(rows.len().div_ceil(BATCH), rows.len() * width, of_batch, &mut |_| {})
-        {
+        for (flaws, bytes) in encoded {
             all.extend(bytes);
             self.short_rows.add(flaws.short_rows);
             if self.odd_cells.add(flaws.odd_cells) {
@@ -55,6 +46,21 @@ impl Flaws {
             }
         }
         all
+    }
+
+    fn encode_batch(encoder: &Encoder<'_>, rows: &[usize]) -> (Self, Vec<u8>) {
+        let sheet = encoder.sheet();
+        let mut flaws = Self::default();
+        let mut bytes = Vec::new();
+        for &row in rows {
+            flaws.short_rows.add(Tally::of(encoder.is_short(row).then(|| sheet.line(row))));
+            encoder.encode(row, &mut bytes, |odd| {
+                if odd.is_numeric && flaws.odd_cells.add(Tally::of([sheet.line(row)])) {
+                    flaws.first_odd_cell = odd.in_words(sheet);
+                }
+            });
+        }
+        (flaws, bytes)
     }
 
     pub(in crate::formats::csv) fn remarks(&self) -> impl Iterator<Item = Remark> {

@@ -249,11 +249,13 @@ fn holds_numbers(sheet: &Sheet, column: usize) -> bool {
 
 /// Checks that a set with this many rows and inputs is within the limits.
 pub(super) fn check_size(sheet: &Sheet, inputs: usize, rows: usize) -> Result<(), DataError> {
-    let refused = |reason| sheet.error_at(None, None, reason);
     if inputs > MAX_PIXELS {
         let inputs = counted(inputs, "input");
         let most = thousands(MAX_PIXELS as u64);
-        return Err(refused(format!("{inputs}, where the limit is {most}; use fewer columns")));
+        let reason = format!("{inputs}, where the limit is {most}; use fewer columns");
+        return Err(sheet.error_at(None, None, reason));
     }
-    limits::set_bytes(rows, inputs).map(drop).map_err(|limit| refused(limit.to_string()))
+    limits::set_bytes(rows, inputs)
+        .map(drop)
+        .map_err(|limit| sheet.error_at(None, None, limit.to_string()))
 }

@@ -95,18 +95,18 @@ fn detect(
     if sheet.has_documents() {
         return announces_text(name).then_some(0.0);
     }
-    let cells = || table.by_hash().map(|row| sheet.text(row, column));
-    let wording = Wording::new(cells())?;
+    let mut cells = table.by_hash().map(|row| sheet.text(row, column));
+    let wording = Wording::new(cells.clone())?;
     // A question of a survey may end in any word.
     if !wording.is_text(if name.ends_with('?') { "answer" } else { name }) {
         let labels = table.by_hash().map(|row| sheet.cell(row, table.column));
-        return (wording.is_varied && agreement(cells().zip(labels)) >= TELLING)
+        return (wording.is_varied && agreement(cells.zip(labels)) >= TELLING)
             .then_some(wording.mean);
     }
     let are_categories = hints.text == TextColumns::Detected
         && !announces_text(name)
         && has_fixed_sentences(table, column)
-        && cells().all(|cell| cell.len() <= MAX_TEXT_BYTES);
+        && cells.all(|cell| cell.len() <= MAX_TEXT_BYTES);
     if are_categories {
         remarks.push(Remark::Other(format!(
             "the sentences in `{}` recur, so they are categories (--text COLUMN reads them as text)",

@@ -185,16 +185,11 @@ impl<'a> Candidates<'a> {
             && self.settled.is_none_or(|(column, _)| cells.is_flag(column))
         {
             // For `--init` there may be new classes beside them.
-            let is_class = |column: &usize| {
-                of_classes.contains(column)
-                    || (self.free.contains(column)
-                        && cells.is_flag(*column)
-                        && self.hints.has_inherited_inputs)
-            };
-            return Some(OneHot::new(
-                cells.header(),
-                &Vec::from_iter((0..sheet.names().len()).filter(is_class)),
-            ));
+            let mut columns = of_classes;
+            if self.hints.has_inherited_inputs {
+                columns.extend(self.free.iter().filter(|column| cells.is_flag(**column)));
+            }
+            return Some(OneHot::new(cells.header(), &columns));
         }
         if self.settled.is_some() {
             return None;
@@ -265,20 +260,15 @@ impl<'a> Candidates<'a> {
             // Without a text, a twin with an unrelated name may be the true input, so it only gets a warning.
             let own_words = words(&sheet.names()[column]);
             let has_text = !twins.is_empty() && main_text(sheet, column).is_some();
-            let is_spelling = |twin: &usize| {
-                let name = &sheet.names()[*twin];
-                has_text
-                    || words(name)
-                        .iter()
-                        .any(|word| own_words.contains(word) || has_word(SPELLINGS, word))
-            };
             if holds_classes(sheet, column) && sheet.names().len() > twins.len() + 1 {
-                self.unused.extend(
-                    twins
-                        .into_iter()
-                        .filter(is_spelling)
-                        .map(|twin| (twin, "it repeats the label")),
-                );
+                for twin in twins {
+                    let is_spelling = words(&sheet.names()[twin])
+                        .iter()
+                        .any(|word| own_words.contains(word) || has_word(SPELLINGS, word));
+                    if has_text || is_spelling {
+                        self.unused.insert(twin, "it repeats the label");
+                    }
+                }
             }
         }
         let mut remark = format!("label: `{}`", shown(&sheet.names()[column]));
@@ -407,14 +397,10 @@ fn is_coordinate(sheet: &Sheet, column: usize, free: &[usize]) -> bool {
 fn by_position(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
     let &first = free.first()?;
     let &last = free.last()?;
-    // In a table of images the last column is a corner, which is nearly always blank.
-    let is_corner = |column| {
-        free.len() > MIN_PIXELS
-            && most_frequent(sheet.cells(column))
-                .is_some_and(|(_, count)| count * 10 > sheet.rows() * 9)
-    };
     let may_be_label = |column| {
-        holds_classes(sheet, column) && !is_corner(column) && !is_measurement(sheet, column)
+        holds_classes(sheet, column)
+            && !(free.len() > MIN_PIXELS && is_corner(sheet, column))
+            && !is_measurement(sheet, column)
     };
     if !may_be_label(last)
         && mean_words(&sheet.names()[last], sheet.cells(last)).is_some()
@@ -426,6 +412,11 @@ fn by_position(sheet: &Sheet, free: &[usize]) -> Option<Choice> {
     }
     let is_first = sheet.header().is_none() && !may_be_label(last) && may_be_label(first);
     Some(if is_first { (first, "the first column") } else { (last, "the last column") })
+}
+
+/// In a table of images the last column is a corner, which is nearly always blank.
+fn is_corner(sheet: &Sheet, column: usize) -> bool {
+    most_frequent(sheet.cells(column)).is_some_and(|(_, count)| count * 10 > sheet.rows() * 9)
 }
 
 /// Whether a column has texts or whole numbers that repeat.

@@ -107,13 +107,13 @@ pub(super) fn encode(
 
     let splits @ [train, test] = &division.splits.map(in_training_order);
     let trained = splits.iter().take(if reading.share() == 0.0 { 2 } else { 1 }).flatten();
-    let to_split = |samples: &Vec<Sample<'_>>| {
+    let stored = splits.each_ref().map(|samples| {
         let targets = learnt.select(samples.iter().map(|sample| sample.row));
         Split::from_samples(&rows, samples).with_targets(targets)
-    };
+    });
     Ok(Encoded {
         inputs: Inputs { inputs, details, unused },
-        splits: splits.each_ref().map(to_split),
+        splits: stored,
         learnt,
         groups: train.iter().map(|sample| by_row[sample.row].group as u32).collect(),
         fingerprints: trained.map(|sample| by_row[sample.row].fingerprint).collect(),

@@ -72,12 +72,7 @@ impl<'a> Numeral<'a> {
             .strip_suffix(['.', ','])
             .is_some_and(|before| !before.ends_with(char::is_alphabetic));
         let (before, rest) = cell.split_at(start - usize::from(has_mark));
-        let is_part = |letter| {
-            digit(letter).is_some()
-                || matches!(letter, '.' | ',' | '٫' | '．')
-                || GROUPING.contains(&letter)
-        };
-        let end = rest.find(|letter| !is_part(letter)).unwrap_or(rest.len());
+        let end = rest.find(|letter| !is_part_of_number(letter)).unwrap_or(rest.len());
         let (digits, rest) = rest.split_at(rest[..end].trim_end_matches(GROUPING).len());
         let (exponent, after) = rest.split_at(exponent_length(rest));
         let bracketed = if before.contains('(') { after.strip_suffix(')') } else { None };
@@ -86,9 +81,6 @@ impl<'a> Numeral<'a> {
         let is_negative = before.contains(MINUS)
             || bracketed.is_some()
             || (dashed.is_some() && !digits.ends_with(['.', ',']));
-        let is_sign = |letter: char| {
-            letter.is_whitespace() || MINUS.contains(&letter) || "+(".contains(letter)
-        };
         let before = before.trim_matches(is_sign);
         let after = bracketed.or(dashed).unwrap_or(after).trim();
         let unit = if after.is_empty() { before } else { after };
@@ -134,6 +126,16 @@ impl<'a> Numeral<'a> {
         let digits = groups.flat_map(str::chars).map(digit).chain([Some('.')]);
         digits.chain(fraction.chars().map(digit)).chain(self.exponent.chars().map(Some)).collect()
     }
+}
+
+fn is_part_of_number(letter: char) -> bool {
+    digit(letter).is_some()
+        || matches!(letter, '.' | ',' | '٫' | '．')
+        || GROUPING.contains(&letter)
+}
+
+fn is_sign(letter: char) -> bool {
+    letter.is_whitespace() || MINUS.contains(&letter) || "+(".contains(letter)
 }
 
 /// The ASCII digit of the same value.

@@ -160,16 +160,17 @@ fn value<'a>(rest: &mut &'a str, is_end: impl Fn(char) -> bool) -> Cow<'a, str> 
     }
     let bare = &text[..text.find(is_end).unwrap_or(text.len())];
     let mut signs = bare.match_indices('%').map(|(at, _)| at);
-    // In Weka every such sign begins a comment, but people also write `50%` and `10%-20%`.
-    let is_percent = |at: usize| {
-        bare[..at].ends_with(|letter: char| letter.is_ascii_digit())
-            && !bare[at + 1..].trim_start().starts_with(char::is_alphabetic)
-    };
-    let comment = signs.find(|at| *at > 0 && !is_percent(*at));
+    let comment = signs.find(|at| *at > 0 && !is_percent_sign(bare, *at));
     let bare = &bare[..comment.unwrap_or(bare.len())];
     *rest = &text[bare.len()..];
     let value = bare.trim_end();
     Cow::Borrowed(if value == "?" { "" } else { value })
+}
+
+/// In Weka every `%` begins a comment, but people also write `50%` and `10%-20%`.
+fn is_percent_sign(bare: &str, at: usize) -> bool {
+    bare[..at].ends_with(|letter: char| letter.is_ascii_digit())
+        && !bare[at + 1..].trim_start().starts_with(char::is_alphabetic)
 }
 
 fn unescaped(letter: char) -> char {

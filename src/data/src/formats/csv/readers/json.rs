@@ -56,10 +56,6 @@ pub(super) fn parse(
     watch: &mut Watch<'_>,
 ) -> Result<Parsed, DataError> {
     let text = &*without_non_numbers(text);
-    let invalid = |error: serde_json::Error| {
-        let error = start_of(&error.to_string());
-        refused(file, format!("it is not valid JSON ({error}); mend it there, or fetch it again"))
-    };
     let mut table = Objects::new(file, text.len(), expected);
     if expected.is_list
         && text.trim_start().starts_with('{')
@@ -71,9 +67,9 @@ pub(super) fn parse(
     let mut line = 1;
     let mut counted_to = 0;
     for value in serde_json::Deserializer::from_str(text).into_iter::<&RawValue>() {
-        let value = value.map_err(invalid)?;
+        let value = value.map_err(|error| invalid(file, &error))?;
         let rows = if value.get().starts_with('[') {
-            serde_json::from_str::<Parts<'_>>(value.get()).map_err(invalid)?.0
+            serde_json::from_str::<Parts<'_>>(value.get()).map_err(|error| invalid(file, &error))?.0
         } else {
             vec![value]
         };
@@ -86,13 +82,21 @@ pub(super) fn parse(
                 let reason = format!("this JSON value is not an object; {FLAT_ROWS}");
                 return Err(refused_at(file, line, reason));
             }
-            table.add(line, &serde_json::from_str::<Parts<'_>>(row).map_err(invalid)?.0)?;
+            table.add(
+                line,
+                &serde_json::from_str::<Parts<'_>>(row).map_err(|error| invalid(file, &error))?.0,
+            )?;
             if table.rows.is_multiple_of(REPORTED_ROWS) {
                 watch(at / text.len().div_ceil(SPLIT), WHOLE);
             }
         }
     }
     table.finish(expected)
+}
+
+fn invalid(file: &Path, error: &serde_json::Error) -> DataError {
+    let error = start_of(&error.to_string());
+    refused(file, format!("it is not valid JSON ({error}); mend it there, or fetch it again"))
 }
 
 /// The rows that have been read.

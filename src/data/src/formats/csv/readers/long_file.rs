@@ -2,7 +2,10 @@
 //!
 //! Rule: only the file decides whether it is long, never the machine, because that has an effect on the set's id.
 
-use std::io::{self, BufRead};
+use std::{
+    io::{self, BufRead},
+    path::Path,
+};
 
 use super::{
     json::is_json,
@@ -245,17 +248,23 @@ impl LongFile {
         if let Some(parquet) = file.parquet()? {
             return Ok(Some(parquet.names().len()));
         }
-        let count = |input: &mut dyn BufRead| {
-            let blocks = Blocks::new(file.path(), input, &self.expected, self.block_bytes)?;
-            let (text, records, separator) = blocks.start();
-            let is_csv = file_type::is_text(text.trim_start().as_bytes())
-                && !is_json(text)
-                && !is_arff(text)
-                && !is_fasttext(text)
-                && orange::Header::of(records, separator).is_none();
-            Ok(is_csv.then(|| blocks.columns()))
-        };
-        file.stream(count).map_err(unreadable(file.path()))?
+        file.stream(|input| self.csv_columns(file.path(), input))
+            .map_err(unreadable(file.path()))?
+    }
+
+    fn csv_columns(
+        &self,
+        path: &Path,
+        input: &mut dyn BufRead,
+    ) -> Result<Option<usize>, DataError> {
+        let blocks = Blocks::new(path, input, &self.expected, self.block_bytes)?;
+        let (text, records, separator) = blocks.start();
+        let is_csv = file_type::is_text(text.trim_start().as_bytes())
+            && !is_json(text)
+            && !is_arff(text)
+            && !is_fasttext(text)
+            && orange::Header::of(records, separator).is_none();
+        Ok(is_csv.then(|| blocks.columns()))
     }
 
     pub(crate) fn rows(&self) -> usize {

@@ -59,12 +59,9 @@ pub(super) fn parse(
     expected: &Expected,
     watch: &mut Watch<'_>,
 ) -> Result<Parsed, DataError> {
-    let require = |bytes: usize, factor: u64| {
-        memory::require(bytes as u64 * factor).map_err(unreadable(file))
-    };
     let bytes = match content {
         Content::Workbook(bytes) => {
-            require(bytes.len(), WORKBOOK_GROWTH)?;
+            require_memory(file, bytes.len(), WORKBOOK_GROWTH)?;
             return workbook::parse(file, &bytes, expected, watch);
         }
         Content::Other(bytes) if is_parquet(&bytes) => {
@@ -75,14 +72,14 @@ pub(super) fn parse(
     let (text, remark) = dialect::decode(file, &bytes, expected)?;
     let is_only_csv = !expected.behaviour.reads_more_table_formats;
     let mut parsed = if !is_only_csv && json::is_json(&text) {
-        require(text.len(), TEXT_GROWTH)?;
+        require_memory(file, text.len(), TEXT_GROWTH)?;
         json::parse(file, &text, expected, watch)?
     } else if !is_only_csv && is_arff(&text) {
-        require(text.len(), 2 * TEXT_GROWTH)?;
+        require_memory(file, text.len(), 2 * TEXT_GROWTH)?;
         arff::parse(file, &text, expected, watch)?
     } else if expected.behaviour.reads_fasttext && named_lines::is_fasttext(&text) {
         check_counts(file, text.lines().count(), 0)?;
-        require(text.len(), TEXT_GROWTH)?;
+        require_memory(file, text.len(), TEXT_GROWTH)?;
         named_lines::parse_fasttext(&text)
     } else {
         let (records, syntax) = dialect::split(file, &text, expected, watch)?;
@@ -96,6 +93,10 @@ pub(super) fn parse(
     };
     parsed.remarks.splice(..0, remark);
     Ok(parsed)
+}
+
+fn require_memory(file: &Path, bytes: usize, factor: u64) -> Result<(), DataError> {
+    memory::require(bytes as u64 * factor).map_err(unreadable(file))
 }
 
 #[cfg(test)]

@@ -74,13 +74,15 @@ impl Header {
         let has_words = flags.contains(&"class")
             || types.iter().any(|cell| ["continuous", "discrete"].contains(cell));
         // A list of values stands for `discrete`. Without those words, one with brackets is more likely a unit.
-        let is_list = |cell: &str| cell.contains(' ') && (has_words || !cell.contains(['(', '[']));
-        let is_type = |cell: &&str| TYPES.contains(cell) || is_list(cell);
+        let are_types = types.iter().all(|cell| {
+            TYPES.contains(cell)
+                || (cell.contains(' ') && (has_words || !cell.contains(['(', '['])))
+        });
         // Single letters may also be the values of an ordinary table.
         let has_letters = separator == b'\t' && types.iter().any(|cell| cell.len() == 1);
         let is_certain = has_words || has_letters;
         let is_header = is_certain
-            && types.iter().all(is_type)
+            && are_types
             && (types.contains(&"string")
                 || flags.iter().any(|flag| flag.is_empty() || flag.contains('=')))
             && !records.cells(0).all(Numeral::is_number);

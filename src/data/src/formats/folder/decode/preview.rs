@@ -36,8 +36,11 @@ const BLANK_SHADES: u8 = 2;
 
 fn is_blank(dims: Dims, planes: &[u8]) -> bool {
     let area = dims.height * dims.columns;
-    let is_even = |plane: &[u8]| plane.iter().all(|shade| shade.abs_diff(plane[0]) <= BLANK_SHADES);
     area >= MIN_BLANK_AREA && planes.chunks_exact(area).all(is_even)
+}
+
+fn is_even(plane: &[u8]) -> bool {
+    plane.iter().all(|shade| shade.abs_diff(plane[0]) <= BLANK_SHADES)
 }
 
 /// A file's entry in the journal.
@@ -129,6 +132,12 @@ pub(super) struct Previewer<'a> {
 }
 
 impl Previewer<'_> {
+    fn find(&self, row: usize, target: Target) -> Option<Stored> {
+        let stored =
+            Stored::find(&self.workspace.previews, &self.files.state(row), target, self.tones)?;
+        (self.files.behaviour.reads_heic || !stored.picture.original.is_heic).then_some(stored)
+    }
+
     fn target(&self) -> Target {
         self.side
             .or(self.resizes.load(Ordering::Relaxed).then_some(SIDE))
@@ -182,21 +191,16 @@ impl Work for Previewer<'_> {
     type Output = io::Result<Result<Preview, ImageFlaw>>;
 
     fn without_file(&self, row: usize) -> Option<Self::Output> {
-        let find = |target| {
-            Stored::find(&self.workspace.previews, &self.files.state(row), target, self.tones)
-                .filter(|stored| {
-                    self.files.behaviour.reads_heic || !stored.picture.original.is_heic
-                })
-        };
         let target = self.target();
-        if let Some(stored) = find(target) {
+        if let Some(stored) = self.find(row, target) {
             return Some(Ok(Ok(Preview::new(stored, target))));
         }
         if target != Target::AsIs {
-            let Stored { hash, picture, .. } = find(Target::AsIs)?;
+            let Stored { hash, picture, .. } = self.find(row, Target::AsIs)?;
             return Some(self.store(row, hash, picture.resized(target)?, target).map(Ok));
         }
-        let Dims { height, columns, channels } = find(Target::Resized(SIDE))?.picture.original.dims;
+        let Dims { height, columns, channels } =
+            self.find(row, Target::Resized(SIDE))?.picture.original.dims;
         if Dims::new(height, columns, channels).is_some() {
             return None;
         }

@@ -233,7 +233,10 @@ fn subject_columns(rows: &Rows<'_>, labels: &[String]) -> Vec<ListColumn> {
             settled_groups(rows.table.column(at).zip(labels.iter().map(String::as_str)));
         are_settled && groups > classes && groups * 2 <= labels.len()
     };
-    let column = |(at, name): (usize, &String)| {
+    let (named, others): (Vec<_>, Vec<_>) =
+        rows.header.iter().enumerate().partition(|(_, name)| is_subject(name) || is_id(name));
+    let mut columns = Vec::new();
+    for (at, name) in named.into_iter().chain(others) {
         let is_subject = is_subject(name)
             || words(name).first().is_some_and(|word| is_subject_word(word) && is_id(name));
         let is_id = is_id(name);
@@ -241,17 +244,21 @@ fn subject_columns(rows: &Rows<'_>, labels: &[String]) -> Vec<ListColumn> {
             Some(asked) => folded(&asked.to_string()) == folded(name),
             None => at != rows.names && !name.is_empty() && (is_subject || is_id || settles(at)),
         };
-        let cells = rows.table.column(at).map(|cell| (!is_missing(cell)).then(|| cell.to_owned()));
-        is_wanted.then(|| ListColumn {
-            name: name.clone(),
-            is_subject,
-            is_id,
-            cells: cells.collect(),
-        })
-    };
-    let (named, others): (Vec<_>, Vec<_>) =
-        rows.header.iter().enumerate().partition(|(_, name)| is_subject(name) || is_id(name));
-    named.into_iter().chain(others).filter_map(column).take(MAX_SUBJECT_COLUMNS).collect()
+        if is_wanted {
+            let cells =
+                rows.table.column(at).map(|cell| (!is_missing(cell)).then(|| cell.to_owned()));
+            columns.push(ListColumn {
+                name: name.clone(),
+                is_subject,
+                is_id,
+                cells: cells.collect(),
+            });
+        }
+        if columns.len() == MAX_SUBJECT_COLUMNS {
+            break;
+        }
+    }
+    columns
 }
 
 fn names_folders(rows: &Rows<'_>, entries: &[Entry], finder: &Finder<'_>) -> bool {

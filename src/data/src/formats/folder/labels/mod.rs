@@ -330,6 +330,17 @@ fn judge(seen: &Seen, hints: &Hints) -> Folders {
     }
 }
 
+/// Whether knowing the folder, or else the label, leaves more than a tenth of the other wrong. `counts` has the
+/// images of each folder and label.
+fn is_mixed(counts: &BTreeMap<(&str, &str), usize>, by_folder: bool) -> bool {
+    let mut most = BTreeMap::<&str, usize>::new();
+    for ((folder, label), count) in counts {
+        let best = most.entry(if by_folder { folder } else { label }).or_default();
+        *best = (*best).max(*count);
+    }
+    most.values().sum::<usize>() * 10 < counts.values().sum::<usize>() * 9
+}
+
 /// Whether the labels sort the images in another way than the folders, rather than rename or correct them.
 fn tells_more(labels: &Labels, paths: &[Path], seen: &Seen, failed: bool, kind: Folders) -> bool {
     let folders: BTreeSet<String> = seen.classes.iter().map(|name| folded(name)).collect();
@@ -346,15 +357,6 @@ fn tells_more(labels: &Labels, paths: &[Path], seen: &Seen, failed: bool, kind: 
         }
     }
     let total: usize = counts.values().sum();
-    // Whether knowing one side leaves more than a tenth of the other side wrong.
-    let is_mixed = |by_folder: bool| {
-        let mut most = BTreeMap::<&str, usize>::new();
-        for ((folder, label), count) in &counts {
-            let best = most.entry(if by_folder { folder } else { label }).or_default();
-            *best = (*best).max(*count);
-        }
-        most.values().sum::<usize>() * 10 < total * 9
-    };
     // As where `images/` has the set, and `figures/` lies beside it.
     let are_in_containers = counts.keys().all(|(folder, _)| is_container(folder));
     total * 2 > sorted
@@ -362,9 +364,9 @@ fn tells_more(labels: &Labels, paths: &[Path], seen: &Seen, failed: bool, kind: 
         && !counts.keys().any(|(_, label)| folders.contains(&folded(label)))
         && match kind {
             _ if are_in_containers && labels.are_certain => true,
-            _ if failed || are_in_containers => is_mixed(false) || is_mixed(true),
-            Folders::Numbered => is_mixed(false),
-            Folders::Classes => is_mixed(false) && is_mixed(true),
+            _ if failed || are_in_containers => is_mixed(&counts, false) || is_mixed(&counts, true),
+            Folders::Numbered => is_mixed(&counts, false),
+            Folders::Classes => is_mixed(&counts, false) && is_mixed(&counts, true),
             Folders::Missing | Folders::Splits | Folders::Containers => true,
         }
 }

@@ -35,7 +35,6 @@ struct Class<'a> {
 
 /// The labels, or else why there are none. One class is enough if it is among the `known` ones.
 pub(super) fn read(paths: &[Path], known: &[String]) -> Result<Labels, String> {
-    let split = |path: &Path| path.split().unwrap_or(Split::Train);
     let first = paths.iter().map(split).min().unwrap_or(Split::Train);
     // Beside a folder `train/`, others hold images to ask about.
     let has_train = paths.iter().any(|path| path.split() == Some(Split::Train));
@@ -82,12 +81,19 @@ pub(super) fn read(paths: &[Path], known: &[String]) -> Result<Labels, String> {
     })
 }
 
+fn split(path: &Path) -> Split {
+    path.split().unwrap_or(Split::Train)
+}
+
+fn is_digit(letter: char) -> bool {
+    letter.is_ascii_digit()
+}
+
 /// The words before the first number, or else those after the only one.
 fn label(file: &str) -> Option<String> {
     // Roboflow appends the old ending and a hash.
     let stem = composed(without_ending(file.split(".rf.").next().unwrap_or_default()));
     let stem = &stem[..hash_at(&stem).unwrap_or(stem.len())];
-    let is_digit = |letter: char| letter.is_ascii_digit();
     let (before, rest) = stem.split_at(stem.find(is_digit).unwrap_or(stem.len()));
     let after = rest.trim_start_matches(is_digit);
     let name = folded(before.trim_matches(SEPARATORS));

@@ -91,7 +91,6 @@ fn winner<'a>(votes: &Votes<'a>) -> Option<&'a str> {
 
 /// Names the images on which rows disagree.
 pub(super) fn remarks(majorities: &[&Path], ties: &[&Path]) -> Vec<String> {
-    let name = |image: &&Path| shown(&image.text).into_owned();
     let mut remarks = Vec::new();
     if !majorities.is_empty() {
         let count = counted(majorities.len(), "file");
@@ -107,4 +106,8 @@ pub(super) fn remarks(majorities: &[&Path], ties: &[&Path]) -> Vec<String> {
         ));
     }
     remarks
+}
+
+fn name(image: &&Path) -> String {
+    shown(&image.text).into_owned()
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    Finder, MAX_NESTED, Member, Members, folders, is_date, name,
+    Finder, MAX_NESTED, Member, Members, folders, is_date,
     nesting::{self, Outer},
     plain, prefix, share_folders, variants, variants_remark, without,
 };
@@ -13,7 +13,6 @@ use crate::{
     formats::tree::{Entry, Kind},
     source::{choices::LabelSource, remark::Remark},
     summary::listed,
-    text::folded,
 };
 
 impl Finder<'_> {
@@ -53,20 +52,18 @@ impl Finder<'_> {
                 && !is_ignored(&entry.name)
                 && self.has_images(entry, MAX_NESTED)
         });
-        let within = |folder: &Entry| {
-            let outer = [&folder.name[..], b"/"].concat();
-            self.list(folder).into_iter().map(move |entry| Member { entry, outer: outer.clone() })
-        };
         let is_alone = outer.len() == 1 && !variants.is_empty();
         let members = if is_alone || self.hold_the_classes(&outer)? {
             remarks.push(Remark::NewerLayout(
                 "the classes are the folders within the outer ones".to_owned(),
             ));
-            let mut members: Vec<_> = outer
-                .iter()
-                .flat_map(within)
-                .chain(plain(strays).filter(|member| member.entry.kind != Kind::Folder))
-                .collect();
+            let mut members = Vec::new();
+            for folder in &outer {
+                for entry in self.list(folder) {
+                    members.push(Member { entry, outer: [&folder.name[..], b"/"].concat() });
+                }
+            }
+            members.extend(plain(strays).filter(|member| member.entry.kind != Kind::Folder));
             members.sort_by(|a, b| a.entry.name.cmp(&b.entry.name));
             members
         } else {
@@ -77,10 +74,8 @@ impl Finder<'_> {
 
     /// Whether the classes are the folders within these.
     fn hold_the_classes(&self, outer: &[Entry]) -> Result<bool, DataError> {
-        let is_known =
-            |folder: &Entry| self.hints.classes.iter().any(|class| folded(class) == name(folder));
         if !self.hints.behaviour().finds_inner_classes
-            || outer.iter().all(is_known)
+            || outer.iter().all(|folder| self.is_known(folder))
             || (outer.iter().all(is_date) && self.hints.labels.is_none())
         {
             return Ok(false);
@@ -105,7 +100,7 @@ impl Finder<'_> {
         match nesting::judge(outer, &inner) {
             Outer::Classes => Ok(false),
             Outer::Parts => Ok(true),
-            Outer::Unclear if inner.iter().all(is_known) => Ok(true),
+            Outer::Unclear if inner.iter().all(|folder| self.is_known(folder)) => Ok(true),
             Outer::Unclear => {
                 let inner: BTreeSet<_> = inner.iter().map(prefix).collect();
                 Err(self.tree.choice_error(format!(

@@ -257,10 +257,14 @@ impl Finder<'_> {
 
     /// Whether a folder that stands alone is a class, rather than a wrapper of classes.
     fn is_class(&self, folder: &Entry) -> bool {
-        let is_known =
-            |entry: &Entry| self.hints.classes.iter().any(|class| folded(class) == name(entry));
         let inner = self.list(folder);
-        folders(&inner).next().is_none() || (is_known(folder) && !folders(&inner).any(is_known))
+        folders(&inner).next().is_none()
+            || (self.is_known(folder) && !folders(&inner).any(|entry| self.is_known(entry)))
+    }
+
+    /// Whether it has the name of one of a model's classes.
+    fn is_known(&self, entry: &Entry) -> bool {
+        self.hints.classes.iter().any(|class| folded(class) == name(entry))
     }
 
     fn has_images(&self, folder: &Entry, depth: usize) -> bool {

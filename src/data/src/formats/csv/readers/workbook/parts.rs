@@ -84,8 +84,10 @@ pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<Extras, DataError> {
             io::copy(&mut part, &mut extras)
         };
         let size = size.map_err(failed)?;
-        let too_far = || unreadable(file)(limits::unpacks_too_far(bytes.len() as u64));
-        left = left.checked_sub(size).ok_or_else(too_far)?;
+        if size > left {
+            return Err(unreadable(file)(limits::unpacks_too_far(bytes.len() as u64)));
+        }
+        left -= size;
         if size > MAX_XML {
             return Err(too_much_text(file));
         }
