@@ -67,15 +67,15 @@ pub use crate::{
     conventions::{Background, Details},
     file_type::lfs_pointer,
     formats::{
-        csv::{
-            PredictionBlock, PredictionInput, PredictionRecord, Spreadsheet, column_names,
-            documents_as_csv, first_rows,
-        },
         folder::{
             FoundImage, ImageList, file_state, holds_any_file, image_paths, images_below,
             is_container, visit_images,
         },
         png_writer::png_file,
+        table::{
+            PredictionBlock, PredictionInput, PredictionRecord, Spreadsheet, column_names,
+            documents_as_csv, first_rows,
+        },
     },
     frame::{Frame, MAX_PHOTO_SIDE, PHOTO_SIDE, Turn},
     label::{BYTE_CLASSES, targets::MAX_LABELS},

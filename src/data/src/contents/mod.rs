@@ -10,9 +10,9 @@ use crate::{
     compat::Behaviour,
     file_type::{self, TABLE, ZIP, has_ending, is_tar, unpacked_start},
     formats::{
-        csv::{Sheet, TableFile},
         folder::{embedded::Shards, listing::ListedFile, walk::all_files},
         parquet::{ParquetFile, is_parquet, is_parquet_file},
+        table::{Sheet, TableFile},
         tree::{FileTree, directory::PREVIEW_PHOTOS},
     },
     label::targets::Task,

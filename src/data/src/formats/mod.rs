@@ -1,7 +1,6 @@
 //! The reader of each file format, and the dispatch to them.
 
 mod cifar10;
-pub(crate) mod csv;
 pub(crate) mod folder;
 pub(crate) mod gunzip;
 mod idx;
@@ -10,6 +9,7 @@ mod mnist;
 mod npz;
 pub(crate) mod parquet;
 pub(crate) mod png_writer;
+pub(crate) mod table;
 pub(crate) mod tree;
 pub(crate) mod zip_archive;
 
@@ -95,7 +95,7 @@ impl Source {
             Self::Folder { path } => folder::read(path, reading, hints, workspace, watch),
             Self::Npz { file } => npz::open(file, reading),
             Self::Csv { path, label } => {
-                csv::open(path, label.as_deref(), reading, hints, workspace, watch)
+                table::open(path, label.as_deref(), reading, hints, workspace, watch)
             }
         }
         .map_err(DataError::or_pointer)?;

@@ -1,7 +1,7 @@
 //! What the name of a column says about whether it holds the labels.
 
 use crate::{
-    formats::csv::loose_name,
+    formats::table::loose_name,
     text::{has_word, words},
 };
 

@@ -18,8 +18,8 @@ use crate::{
     },
     error::{DataError, start_of, unreadable},
     formats::{
-        csv::Spreadsheet,
         parquet::{ParquetFile, is_parquet_file, refusal},
+        table::Spreadsheet,
         tree::{
             FileTree, OnFile,
             archive::Archive,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    formats::{csv::is_spreadsheet_error, folder::listing::ListedTarget},
+    formats::{folder::listing::ListedTarget, table::is_spreadsheet_error},
     label::{
         columns::{Cells, OneHot},
         headers::{list_rank, may_name_label},

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     contents::endings::has_sample_ending,
-    formats::csv::{is_id, is_missing, is_subject},
+    formats::table::{is_id, is_missing, is_subject},
     label::{
         columns::{Cells, settled_groups},
         names::MAX_LABEL,

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::{error::DataError, formats::csv::Sheet, label::targets::Task};
+use crate::{error::DataError, formats::table::Sheet, label::targets::Task};
 
 /// Cells of a list, counting those that short rows lack. Each is looked at several times.
 const MAX_CELLS: usize = 1 << 25;

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::column::{Column, LabelError, Rows};
 use crate::{
     formats::{
-        csv::{is_id, is_missing},
         folder::listing::ListedTarget,
+        table::{is_id, is_missing},
     },
     label::{
         collector::{SampleTarget, TargetForm},

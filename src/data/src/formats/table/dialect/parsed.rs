@@ -1,0 +1,198 @@
+//! What every reader of tables is given and gives back, and the bounds that they share.
+
+use std::{collections::BTreeSet, path::Path};
+
+use super::{
+    account::Selection,
+    records::{MAX_CELLS, Records},
+};
+use crate::{
+    column::Column,
+    compat::Behaviour,
+    error::DataError,
+    formats::table::vocabulary::loose_name,
+    label::{columns::OneHot, targets::Task},
+    limits::{MAX_PIXELS, MAX_SET_SAMPLES},
+    source::hints::{Hints, TextColumns},
+    text::thousands,
+};
+
+/// The limits of a table in memory. A longer CSV file is read in blocks.
+pub(crate) const MAX_TEXT: u64 = 1 << 30;
+pub(crate) const MAX_ROWS: usize = 2_000_000;
+
+/// Progress is told in hundredths: these are done when the text is split, the numbers are read, and the inputs are
+/// fitted.
+pub(crate) const WHOLE: usize = 100;
+pub(crate) const SPLIT: usize = 25;
+pub(crate) const NUMBERS_READ: usize = 50;
+pub(crate) const FITTED: usize = 75;
+
+/// Rows between reports of progress.
+pub(crate) const REPORTED_ROWS: usize = 1 << 14;
+
+/// What the user or a model expects of a table.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Expected {
+    /// Names of columns.
+    pub(crate) names: Vec<String>,
+    /// The names of the columns that hold free text.
+    pub(crate) text_names: Vec<String>,
+    /// Categories and classes.
+    pub(crate) texts: Vec<String>,
+    /// The label column in a model's training.
+    pub(crate) label: Option<String>,
+    /// Whether a model knows its columns only by their numbers.
+    pub(crate) are_numbered: bool,
+    /// Whether its rows are to be answered.
+    pub(crate) is_question: bool,
+    /// The columns that are no inputs.
+    pub(crate) ignored: Vec<String>,
+    /// Whether it lists files and their labels.
+    pub(crate) is_list: bool,
+    /// Whether columns of free text are looked for.
+    pub(crate) finds_text: bool,
+    pub(crate) task: Task,
+    pub(crate) behaviour: Behaviour,
+}
+
+impl Expected {
+    /// `inputs` are those of a model, if the table is read for one.
+    pub(crate) fn new(label: Option<&str>, inputs: &[Column], hints: &Hints) -> Self {
+        let named = if let TextColumns::Named(names) = &hints.text { &names[..] } else { &[] };
+        let names = Column::by_source(inputs).map(Column::source).chain(label).map(str::to_owned);
+        let categories =
+            Column::before_texts(inputs).iter().filter_map(|input| input.text.as_ref());
+        let task = hints.named_task().unwrap_or_default();
+        // These names stand in the header, not in the rows.
+        let are_columns = task == Task::Regression || !hints.label_columns.is_empty();
+        let classes = if are_columns { &[] } else { &hints.classes[..] };
+        // Rows that are to be answered lack the flags, so only a training's header is known by them.
+        let flags = if inputs.is_empty() { &hints.label_columns[..] } else { &[] };
+        Self {
+            names: names.chain([named, flags].concat()).collect(),
+            text_names: [&Column::text_names(inputs), named].concat(),
+            texts: categories.chain(classes).cloned().collect(),
+            label: hints.label.clone(),
+            are_numbered: !inputs.is_empty()
+                && inputs.iter().all(|input| input.name.parse::<usize>().is_ok()),
+            is_question: false,
+            ignored: hints.ignored.clone(),
+            is_list: false,
+            finds_text: matches!(hints.text, TextColumns::Detected | TextColumns::Required),
+            task,
+            behaviour: *hints.behaviour(),
+        }
+    }
+
+    /// Words that decide between encodings.
+    pub(crate) fn words(&self) -> Vec<&str> {
+        self.names.iter().chain(&self.texts).map(String::as_str).collect()
+    }
+
+    pub(crate) fn needs(&self, column: &str) -> bool {
+        let column = loose_name(column);
+        self.names.iter().chain(&self.label).any(|name| loose_name(name) == column)
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Parsed {
+    pub(crate) records: Records,
+    /// The records that are samples.
+    pub(crate) samples: Selection,
+    /// A cell for each column; all are empty where there is no header.
+    pub(crate) header: Vec<String>,
+    /// `None` for a single column.
+    pub(crate) separator: Option<u8>,
+    /// The column that the file declares to be the label.
+    pub(crate) label: Option<usize>,
+    /// The columns in which the format makes a point the decimal mark.
+    pub(crate) numeric: BTreeSet<usize>,
+    pub(crate) remarks: Vec<String>,
+}
+
+impl Parsed {
+    /// A table whose records are all samples.
+    pub(crate) fn of_rows(header: Vec<String>, records: Records, separator: u8) -> Self {
+        Self {
+            samples: Selection::from_records(&records, |_| None),
+            records,
+            separator: (header.len() > 1).then_some(separator),
+            header,
+            label: None,
+            numeric: BTreeSet::new(),
+            remarks: Vec::new(),
+        }
+    }
+
+    /// Replaces the columns of the classes by one last column `label`.
+    pub(crate) fn with_one_hot(self, one_hot: &OneHot) -> Self {
+        let kept =
+            Vec::from_iter((0..self.header.len()).filter(|column| !one_hot.contains(*column)));
+        let mut records = Records::default();
+        for row in 0..self.records.count() {
+            let label =
+                Vec::from_iter(one_hot.labels(|column| self.records.cell(row, column))).join("|");
+            let surplus = self.records.cells(row).skip(self.header.len());
+            records.push_changed(
+                self.records.line(row),
+                kept.iter()
+                    .map(|column| self.records.cell(row, *column))
+                    .chain([label.as_str()])
+                    .chain(surplus),
+            );
+        }
+        Self {
+            records,
+            header: kept
+                .iter()
+                .map(|column| self.header[*column].clone())
+                .chain([OneHot::NAME.to_owned()])
+                .collect(),
+            label: Some(kept.len()),
+            numeric: (0..kept.len()).filter(|at| self.numeric.contains(&kept[*at])).collect(),
+            ..self
+        }
+    }
+}
+
+pub(crate) fn check_counts(file: &Path, rows: usize, cells: usize) -> Result<(), DataError> {
+    for (count, most, noun) in [(rows, MAX_ROWS, "rows"), (cells, MAX_CELLS, "cells")] {
+        if count > most {
+            return Err(too_large_for_format(file, &format!("{} {noun}", thousands(most as u64))));
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn too_much_text(file: &Path) -> DataError {
+    too_large_for_format(file, &format!("{} GiB of text", MAX_TEXT >> 30))
+}
+
+pub(crate) fn too_many_columns(file: &Path) -> DataError {
+    too_large(file, &format!("{} columns", thousands(MAX_PIXELS as u64)))
+}
+
+pub(crate) fn too_many_rows(file: &Path) -> DataError {
+    too_large(file, &format!("{} rows", thousands(MAX_SET_SAMPLES as u64)))
+}
+
+fn too_large_for_format(file: &Path, most: &str) -> DataError {
+    let advice = "save it as plain CSV, or use a part of it";
+    refused(file, format!("it has more than {most}, the limit of a table in this form; {advice}"))
+}
+
+fn too_large(file: &Path, most: &str) -> DataError {
+    let reason = format!("it has more than {most}, the limit of a table; use a part of it");
+    refused(file, reason)
+}
+
+pub(crate) fn refused(file: &Path, reason: impl Into<String>) -> DataError {
+    DataError::Table { file: file.to_owned(), place: String::new(), reason: reason.into() }
+}
+
+pub(crate) fn refused_at(file: &Path, line: usize, reason: impl Into<String>) -> DataError {
+    let place = format!(", line {line}");
+    DataError::Table { file: file.to_owned(), place, reason: reason.into() }
+}

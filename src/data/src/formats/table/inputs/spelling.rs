@@ -1,0 +1,143 @@
+//! Dates and percentages, which one file may spell in another way than the training's did.
+//!
+//! Rule: what the cells of a file prove counts before what the training has recorded.
+
+use crate::{
+    column::{
+        Column,
+        dates::{DatePart, OrderEvidence},
+    },
+    conventions::Details,
+    error::DataError,
+    formats::table::sheet::Sheet,
+    source::{choices::DateOrder, hints::Hints},
+    text::shown,
+};
+
+const NAME_THE_ORDER: &str =
+    "write dates as 2024-05-17 (or give --date-order day-first or month-first)";
+
+fn date_evidence(sheet: &Sheet, column: usize) -> OrderEvidence<'_> {
+    OrderEvidence::of(sheet.cells(column))
+}
+
+/// Notes in `details` how the training table spells its inputs, and returns remarks on guesses.
+pub(in crate::formats::table) fn record(
+    sheet: &Sheet,
+    inputs: &[Column],
+    hints: &Hints,
+    details: &mut Details,
+) -> Vec<String> {
+    let mut remarks = Vec::new();
+    for source in Column::by_source(inputs) {
+        let name = Column::source(source);
+        let Some(column) = sheet.find(name) else { continue };
+        if source[0].text.is_none() && sheet.has_percent_signs(column) {
+            details.percentages.push(name.to_owned());
+        }
+        let Some((_, part)) = Column::grouped(source).next().and_then(Column::date_part) else {
+            continue;
+        };
+        match date_evidence(sheet, column) {
+            OrderEvidence::Irrelevant => details.unordered_dates.push(name.to_owned()),
+            OrderEvidence::Ambiguous(cell) if hints.date_order.is_none() && !has_dots(cell) => {
+                let first = if part.order() == DateOrder::DayFirst { "day" } else { "month" };
+                let cell = shown(cell);
+                let name = shown(name);
+                remarks.push(format!(
+                    "`{cell}` in `{name}` is read with the {first} first (--date-order chooses)"
+                ));
+            }
+            OrderEvidence::Ambiguous(_) | OrderEvidence::Proven(_) => {}
+        }
+    }
+    remarks
+}
+
+/// No country writes the month first with dots, as in `03.04.2024`.
+fn has_dots(cell: &str) -> bool {
+    !cell.contains(['/', '-'])
+}
+
+/// The order in which a column of dates is read for the input `part`, which comes from the column `name`.
+///
+/// # Errors
+/// If neither the file, nor the training, nor the user decides it.
+pub(in crate::formats::table) fn date_order(
+    sheet: &Sheet,
+    column: usize,
+    (name, part): (&str, DatePart),
+    hints: &Hints,
+) -> Result<DateOrder, DataError> {
+    if !hints.behaviour().adapts_to_spellings {
+        return Ok(part.order());
+    }
+    match (date_evidence(sheet, column), hints.date_order) {
+        (OrderEvidence::Proven(order), _) | (_, Some(order)) => Ok(order),
+        (OrderEvidence::Ambiguous(cell), None) if has_dots(cell) => Ok(DateOrder::DayFirst),
+        (OrderEvidence::Ambiguous(cell), None)
+            if hints.unordered_dates.iter().any(|unordered| unordered == name) =>
+        {
+            let reason = format!("`{}` may have the day or the month first", shown(cell));
+            Err(sheet.error_at(None, Some(column), format!("{reason}; {NAME_THE_ORDER}")))
+        }
+        (OrderEvidence::Ambiguous(_) | OrderEvidence::Irrelevant, None) => Ok(part.order()),
+    }
+}
+
+/// How the numbers of a column become those of the training.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::formats::table) enum Scale {
+    AsWritten,
+    /// `17%` is 0.17, because the training had such fractions.
+    Hundredths,
+    /// As written, though they look like the fractions of the training's percentages.
+    Doubtful,
+}
+
+impl Scale {
+    pub(in crate::formats::table) fn of(
+        sheet: &Sheet,
+        column: usize,
+        inputs: &[Column],
+        hints: &Hints,
+    ) -> Self {
+        let had_signs = hints.percentages.iter().any(|name| name == Column::source(inputs));
+        if !hints.behaviour().adapts_to_spellings || had_signs == sheet.has_percent_signs(column) {
+            return Self::AsWritten;
+        }
+        let range = Column::training_range(inputs);
+        let mut numbers = (0..sheet.rows()).filter_map(|row| sheet.number(row, column));
+        if had_signs {
+            let are_fractions = *range.end() > 2.0
+                && numbers.clone().any(|number| number.fract() != 0.0)
+                && numbers.all(|number| number.abs() <= 1.0);
+            return if are_fractions { Self::Doubtful } else { Self::AsWritten };
+        }
+        let fitting = |scale: Self| {
+            numbers.clone().filter(|number| range.contains(&scale.apply(*number))).count()
+        };
+        if fitting(Self::Hundredths) > fitting(Self::AsWritten) {
+            Self::Hundredths
+        } else {
+            Self::AsWritten
+        }
+    }
+
+    pub(in crate::formats::table) fn apply(self, number: f64) -> f64 {
+        if self == Self::Hundredths { number / 100.0 } else { number }
+    }
+
+    pub(in crate::formats::table) fn remark(self, column: &str) -> Option<String> {
+        let column = shown(column);
+        match self {
+            Self::AsWritten => None,
+            Self::Hundredths => Some(format!(
+                "percentages in `{column}` are read as fractions (17% as 0.17), as the training had them"
+            )),
+            Self::Doubtful => Some(format!(
+                "`{column}` had percentages in training, so 0.17 is read as 0.17% (write 17% if that is meant)"
+            )),
+        }
+    }
+}

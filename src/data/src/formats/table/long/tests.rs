@@ -1,0 +1,125 @@
+//! Long tables beside the same ones in memory.
+
+use std::{fs, io::Write as _, path::Path};
+
+use crate::{
+    Data, Hints, Reading, Task, Workspace,
+    fixtures::target_rows,
+    formats::table::{Threshold, into_set, tables},
+};
+
+const TINY: Threshold = Threshold { rows: 100, bytes: u64::MAX, block_bytes: 4000 };
+
+fn read(path: &Path, reading: &Reading, threshold: Threshold) -> Data {
+    read_for(None, path, reading, threshold)
+}
+
+fn read_for(task: Option<Task>, path: &Path, reading: &Reading, threshold: Threshold) -> Data {
+    let hints = Hints { task, is_detailed: true, ..Hints::default() };
+    let tables = tables(path, None, reading, &hints, threshold, &mut |_, _| {}).unwrap();
+    assert_eq!(tables.first.sheet.is_sample(), threshold.rows == TINY.rows);
+    into_set(&tables, reading, &hints, &Workspace::default(), &mut |_, _| {}).unwrap()
+}
+
+fn untidy(rows: std::ops::Range<usize>) -> String {
+    let header = "patient;species;wing;town;sex\r\n";
+    let row = |at: usize| match at % 1000 {
+        400 => header.to_owned(),
+        500 => "# a comment\r\n".to_owned(),
+        600 => "p1;;3;Köln;f\r\n".to_owned(),
+        700 => "p1;bird1;tall\r\n".to_owned(),
+        _ => {
+            let town = ["Köln", "\"two\nlines\"", "\"a;b\""][at % 3];
+            format!(
+                "p{};bird{};{},{};{town};{}\r\n",
+                at / 4,
+                at % 301,
+                at * 37 % 997,
+                at % 10,
+                ["f", "m"][at % 2]
+            )
+        }
+    };
+    format!("{header}{}Total;;12345;;\r\n", String::from_iter(rows.map(row)))
+}
+
+/// The labelled rows of both splits, the lines of the test rows, and the remarks, each sorted.
+fn content(data: &Data) -> impl PartialEq + use<> {
+    let rows = [data.train_split(), data.test_split()].map(|split| {
+        let mut rows = Vec::from_iter(
+            (0..split.count()).map(|at| (split.labels()[at], split.read([at]).pixels)),
+        );
+        rows.sort();
+        rows
+    });
+    let mut lines =
+        Vec::from_iter((0..data.test_split().count()).map(|at| data.test_row(at).unwrap().1));
+    lines.sort_unstable();
+    let mut remarks = Vec::from_iter(data.remarks().iter().map(ToString::to_string));
+    remarks.sort();
+    (rows, lines, remarks, data.names().to_vec(), data.conventions().clone())
+}
+
+#[test]
+fn blocks_give_the_rows_and_the_split_of_a_table_in_memory() {
+    let folder = tempfile::tempdir().unwrap();
+    let text = untidy(0..6000);
+    let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    packed.write_all(text.as_bytes()).unwrap();
+    let utf16 = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let latin = encoding_rs::WINDOWS_1252.encode(&text).0.into_owned();
+    let file = folder.path().join("train.csv");
+    fs::write(folder.path().join("test.csv"), untidy(6000..7000)).unwrap();
+    for (bytes, path) in [
+        (packed.finish().unwrap(), &*file),
+        (utf16, &file),
+        (latin, &file),
+        (text.into_bytes(), folder.path()),
+    ] {
+        fs::write(&file, bytes).unwrap();
+        let fitted = read(path, &Reading::default(), TINY);
+        assert_eq!((fitted.conventions().label(), fitted.shape().classes), (Some("species"), 301));
+        let reading = Reading { table: fitted.table().to_vec(), ..Reading::default() };
+        let [long, whole] =
+            [TINY, Threshold::TRAINING].map(|threshold| read(path, &reading, threshold));
+        assert_eq!(long.id(), fitted.id());
+        assert!(content(&long) == content(&whole), "{:?}\n{:?}", long.found(), whole.found());
+    }
+}
+
+#[test]
+fn blocks_give_the_targets_of_a_table_in_memory() {
+    let folder = tempfile::tempdir().unwrap();
+    let number: fn(usize) -> String =
+        |at| if at % 50 == 7 { "NA".to_owned() } else { format!("{at}.25") };
+    let joined = |at: usize| format!("a{};b{}", at % 11, at % 3);
+    let flags = |at: usize| format!("{},{}", at % 2, ["0", "1", "1", "-1"][at % 7 % 4]);
+    for (task, header, target) in [
+        (Task::Regression, "y", number),
+        (Task::Multilabel, "tags", joined),
+        (Task::Multilabel, "b,a", flags),
+    ] {
+        for (name, rows) in [("train.csv", 0..1500), ("test.csv", 1500..2000)] {
+            let rows = rows.map(|at| format!("{}.5,{},{}\n", at * 37 % 997, at % 13, target(at)));
+            fs::write(
+                folder.path().join(name),
+                format!("u,v,{header}\n{}", String::from_iter(rows)),
+            )
+            .unwrap();
+        }
+        for path in [folder.path(), &folder.path().join("train.csv")] {
+            let fitted = read_for(Some(task), path, &Reading::default(), TINY);
+            let reading = Reading { table: fitted.table().to_vec(), ..Reading::default() };
+            let [long, whole] = [TINY, Threshold::TRAINING].map(|threshold| {
+                let data = read_for(Some(task), path, &reading, threshold);
+                let targets = target_rows(&data).into_iter().enumerate();
+                let mut rows = Vec::from_iter(
+                    targets.map(|(at, target)| (data.sample(at), format!("{target:?}"))),
+                );
+                rows.sort();
+                (data.task(), rows, content(&data))
+            });
+            assert!(long == whole && long.0 == task, "{header}");
+        }
+    }
+}

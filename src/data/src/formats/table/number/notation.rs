@@ -1,0 +1,190 @@
+//! Detects the decimal mark and the unit of a column.
+//!
+//! `1,234` is ambiguous. The other cells of its column decide, then the other columns, then the separator.
+
+use std::collections::BTreeMap;
+
+use super::{Mark, Numeral, plain::Plain};
+use crate::formats::table::vocabulary::most_frequent;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Notation {
+    mark: Mark,
+    /// The most frequent unit; a cell may also have none.
+    unit: String,
+    /// Whether a cell makes sense with this mark only.
+    is_proven: bool,
+    /// A cell with two meanings, if nothing in the column tells which is meant.
+    ambiguous: Option<String>,
+    /// The marks of the plain cells that have two meanings, and whether there are numbers that are not plain.
+    doubtful: [bool; 2],
+    has_others: bool,
+}
+
+/// What the cells of a column say about its notation.
+#[derive(Default)]
+pub(super) struct Evidence<'a> {
+    /// The cells that make sense with only one mark, for each [`Mark`].
+    proofs: [usize; 2],
+    numbers: usize,
+    units: BTreeMap<&'a str, usize>,
+    /// The sizes of the whole numbers, and the smaller of those with two meanings, until there is a proof.
+    whole: Vec<f64>,
+    two_readings: Vec<f64>,
+    example: Option<&'a str>,
+    doubtful: [bool; 2],
+    has_others: bool,
+}
+
+impl<'a> Evidence<'a> {
+    /// Counts a cell, and returns its first reading for [`Notation::complete`].
+    #[inline]
+    pub(super) fn see(&mut self, cell: &'a str) -> f64 {
+        if let Some(Plain { value, mark, grouped }) = Plain::of(cell) {
+            let readings = match mark {
+                None => (Some(value), Some(value)),
+                Some(Mark::Point) => (Some(value), grouped),
+                Some(Mark::Comma) => (grouped, Some(value)),
+            };
+            self.doubtful[mark.unwrap_or(Mark::Point) as usize] |= grouped.is_some();
+            self.add(readings, cell.strip_prefix('-').unwrap_or(cell), "");
+            return value;
+        }
+        if let Some(written) = Numeral::of(cell) {
+            let point = written.value(Mark::Point);
+            let has_mark = written.digits.bytes().any(|byte| matches!(byte, b'.' | b','));
+            let comma = if has_mark { written.value(Mark::Comma) } else { point };
+            self.has_others = true;
+            self.add((point, comma), written.digits, written.unit);
+        }
+        f64::NAN
+    }
+
+    /// Counts a cell by its values with a decimal point and with a decimal comma.
+    #[inline]
+    fn add(&mut self, values: (Option<f64>, Option<f64>), digits: &'a str, unit: &'a str) {
+        match values {
+            (None, None) => return,
+            (Some(_), None) => self.proofs[Mark::Point as usize] += 1,
+            (None, Some(_)) => self.proofs[Mark::Comma as usize] += 1,
+            _ if self.proofs != [0, 0] => {}
+            (Some(point), Some(comma)) if point == comma => self.whole.push(point.abs()),
+            (Some(point), Some(comma)) => {
+                self.two_readings.push(point.abs().min(comma.abs()));
+                self.example.get_or_insert(digits);
+            }
+        }
+        self.numbers += 1;
+        if !unit.is_empty() {
+            *self.units.entry(singular(unit)).or_default() += 1;
+        }
+    }
+}
+
+impl Notation {
+    pub(super) fn of(seen: Evidence<'_>) -> Self {
+        let Evidence { numbers, units, whole, two_readings, example, doubtful, has_others, .. } =
+            seen;
+        let [commas, points] = seen.proofs;
+        // A rare unit, as in `5more` or `2k`, marks an odd cell.
+        let unit = units.into_iter().max_by_key(|(_, count)| *count);
+        let unit = unit.filter(|(_, count)| count * 3 >= numbers);
+        let unit = unit.map(|(unit, _)| unit.to_owned()).unwrap_or_default();
+        let is_proven = commas + points > 0;
+        let (mark, ambiguous) = match example {
+            _ if is_proven => (if commas > points { Mark::Comma } else { Mark::Point }, None),
+            Some(digits) if are_thousands(whole, two_readings) => (mark_in(digits).other(), None),
+            _ => (Mark::Point, example.map(str::to_owned)),
+        };
+        Self { mark, unit, is_proven, ambiguous, doubtful, has_others }
+    }
+
+    pub(crate) fn is_percent(&self) -> bool {
+        matches!(self.unit.as_str(), "%" | "％")
+    }
+
+    /// For a column whose format leaves no doubt.
+    pub(crate) fn use_point(&mut self) {
+        self.mark = Mark::Point;
+        self.ambiguous = None;
+    }
+
+    /// Reads the cells again whose first reading is not that of the decided notation.
+    pub(crate) fn complete<'a>(&self, cell: impl Fn(usize) -> &'a str, values: &mut [f64]) {
+        let has_thousands = self.doubtful[self.mark.other() as usize];
+        if has_thousands || self.has_others {
+            for (row, value) in values.iter_mut().enumerate() {
+                if has_thousands || value.is_nan() {
+                    *value = self.read(cell(row)).unwrap_or(f64::NAN);
+                }
+            }
+        }
+    }
+
+    /// Decides the ambiguous columns of a file by its other columns, or else by its separator.
+    pub(crate) fn resolve(columns: &mut [Self], separator: Option<u8>) {
+        let proven = most_frequent(
+            columns.iter().filter(|column| column.is_proven).map(|column| column.mark),
+        );
+        for column in columns {
+            let Some(example) = &column.ambiguous else { continue };
+            let usual = if separator == Some(b';') { mark_in(example) } else { Mark::Point };
+            column.mark = proven.map_or(usual, |(mark, _)| mark);
+        }
+    }
+
+    /// Decides by the size that the column's numbers had in training, unless a cell proves the mark.
+    pub(crate) fn fit<'a>(&mut self, cells: impl Iterator<Item = &'a str> + Clone, size: f64) {
+        let error = |mark: Mark| -> f64 {
+            let values = cells.clone().filter_map(|cell| Numeral::of(cell)?.value(mark));
+            values
+                .filter(|value| *value != 0.0)
+                .map(|value| libm::log(value.abs() / size).abs())
+                .sum()
+        };
+        if self.ambiguous.is_some() && error(self.mark.other()) < error(self.mark) {
+            self.mark = self.mark.other();
+        }
+    }
+
+    /// The number in a cell, with the other decimal mark as a fallback.
+    pub(crate) fn read(&self, cell: &str) -> Option<f64> {
+        if let Some(Plain { value, mark, grouped }) = Plain::of(cell) {
+            return Some(if mark == Some(self.mark) { value } else { grouped.unwrap_or(value) });
+        }
+        let written = Numeral::of(cell)?;
+        if !written.unit.is_empty() && !singular(written.unit).eq_ignore_ascii_case(&self.unit) {
+            return None;
+        }
+        written.value(self.mark).or_else(|| written.value(self.mark.other()))
+    }
+
+    /// A cell whose value was guessed, unless the guess is the obvious one.
+    pub(crate) fn guess(&self) -> Option<(&str, f64)> {
+        let cell = self.ambiguous.as_deref()?;
+        let value = self.read(cell)?;
+        (cell.parse() != Ok(value)).then_some((cell, value))
+    }
+}
+
+/// `years` as `year`; `ms` stays.
+fn singular(unit: &str) -> &str {
+    unit.strip_suffix('s').filter(|stem| stem.len() > 1).unwrap_or(unit)
+}
+
+fn mark_in(digits: &str) -> Mark {
+    if digits.contains(',') { Mark::Comma } else { Mark::Point }
+}
+
+/// Whether cells such as `1,234` continue whole numbers such as `850`.
+fn are_thousands(mut whole: Vec<f64>, mut two_readings: Vec<f64>) -> bool {
+    whole.retain(|number| *number != 0.0);
+    whole.sort_unstable_by(f64::total_cmp);
+    // A single whole number may be a code for a missing value, such as 999.
+    whole.dedup();
+    two_readings.sort_unstable_by(f64::total_cmp);
+    let medians = whole.get(whole.len() / 2).zip(two_readings.get(two_readings.len() / 2));
+    whole.len() > 1
+        && whole.last().is_some_and(|most| *most < 1000.0)
+        && medians.is_some_and(|(whole, fraction)| *whole > 10.0 * fraction)
+}
