@@ -72,9 +72,10 @@ pub use crate::{
             is_container, visit_images,
         },
         png_writer::png_file,
+        spreadsheet::Spreadsheet,
         table::{
-            PredictionBlock, PredictionInput, PredictionRecord, Spreadsheet, column_names,
-            documents_as_csv, first_rows,
+            PredictionBlock, PredictionInput, PredictionRecord, column_names, documents_as_csv,
+            first_rows,
         },
     },
     frame::{Frame, MAX_PHOTO_SIDE, PHOTO_SIDE, Turn},
@@ -90,18 +91,20 @@ pub use crate::{
     },
     probes::Cues,
     set::{features::FileHash, manifest, pooled::FeatureRow},
-    source::remark::Remark,
     source::{
         PRIVATE, UNKNOWN,
         hints::{Hints, TextColumns},
         kind_of,
+        remark::Remark,
     },
-    split::division::{
-        record::{Overlap, SplitPlan, SplitRecord},
-        seen::SeenSamples,
+    split::{
+        division::{
+            record::{Overlap, SplitPlan, SplitRecord},
+            seen::SeenSamples,
+        },
+        folds::{Fold, Folds, folds},
+        order::Fingerprint,
     },
-    split::folds::{Fold, Folds, folds},
-    split::order::Fingerprint,
     store::{
         journal::Journal,
         jpeg_photo::encode as encode_jpeg_photo,

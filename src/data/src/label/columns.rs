@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::{
-    formats::table::{is_missing, is_spreadsheet_error},
+    label::vocabulary::{is_missing, is_spreadsheet_error},
     source::hints::Hints,
     text::{NameIndex, position},
 };

@@ -1,7 +1,7 @@
 //! What the name of a column says about whether it holds the labels.
 
 use crate::{
-    formats::table::loose_name,
+    label::vocabulary::loose_name,
     text::{has_word, words},
 };
 

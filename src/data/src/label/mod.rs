@@ -7,6 +7,7 @@ pub(crate) mod joined;
 pub(crate) mod names;
 pub(crate) mod splits;
 pub(crate) mod targets;
+pub(crate) mod vocabulary;
 pub(crate) mod word_vote;
 
 /// The number of a class, from 0.

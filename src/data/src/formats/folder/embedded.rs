@@ -19,7 +19,7 @@ use crate::{
     error::{DataError, start_of, unreadable},
     formats::{
         parquet::{ParquetFile, is_parquet_file, refusal},
-        table::Spreadsheet,
+        spreadsheet::Spreadsheet,
         tree::{
             FileTree, OnFile,
             archive::Archive,

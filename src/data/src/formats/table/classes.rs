@@ -5,13 +5,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{number::Numeral, sheet::Sheet, vocabulary::is_missing};
+use super::sheet::Sheet;
 use crate::{
     error::DataError,
+    formats::numeral::Numeral,
     label::{
         Label, MAX_CLASSES,
         joined::first_joined,
         names::{MANY_LABELS, quantity_refusal},
+        vocabulary::is_missing,
     },
     source::hints::Hints,
     split::order::Sample,

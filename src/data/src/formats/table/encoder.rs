@@ -5,11 +5,11 @@ use std::{cmp::Reverse, collections::HashMap};
 use super::{
     inputs::spelling::{Scale, date_order},
     sheet::Sheet,
-    vocabulary::count_filled,
 };
 use crate::{
     column::{Column, dates::DatePart},
     error::DataError,
+    label::vocabulary::count_filled,
     source::hints::Hints,
     summary::{counted, listed_names},
     text::{folded, shown},

@@ -4,14 +4,13 @@
 
 use std::collections::BTreeSet;
 
-use super::{
-    rows::LabelledRows,
-    sheet::Sheet,
-    vocabulary::{is_id, is_subject},
-};
+use super::{rows::LabelledRows, sheet::Sheet};
 use crate::{
     error::DataError,
-    label::columns::settled_groups,
+    label::{
+        columns::settled_groups,
+        vocabulary::{is_id, is_subject},
+    },
     source::{choices::GroupBy, hints::Hints, remark::Remark},
     text::shown,
 };

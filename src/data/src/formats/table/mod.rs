@@ -18,9 +18,7 @@ mod readers;
 mod row_identity;
 mod rows;
 mod sheet;
-mod spreadsheet;
 mod targets;
-mod vocabulary;
 
 use std::path::Path;
 
@@ -63,9 +61,7 @@ use readers::long_file::Threshold;
 pub(crate) use readers::table_file::TableFile;
 use rows::{LabelledRows, Unused};
 pub(crate) use sheet::Sheet;
-pub use spreadsheet::Spreadsheet;
 use targets::{Learnt, TargetColumns};
-pub(crate) use vocabulary::{is_id, is_missing, is_spreadsheet_error, is_subject, loose_name};
 
 /// The memory that recording the split takes for a row.
 const RECORD_BYTES: u64 = 48;

@@ -15,11 +15,18 @@ use super::{
     },
     encoder::Encoder,
     files::questions,
-    number::{Mark, Numeral},
     sheet::Sheet,
-    spreadsheet::Spreadsheet,
 };
-use crate::{column::Column, error::DataError, images::Images, source::hints::Hints};
+use crate::{
+    column::Column,
+    error::DataError,
+    formats::{
+        numeral::{Mark, Numeral},
+        spreadsheet::Spreadsheet,
+    },
+    images::Images,
+    source::hints::Hints,
+};
 
 /// Cells of a row that its note names.
 const MAX_NOTED: usize = 3;

@@ -5,10 +5,10 @@
 use super::{
     rows::{BATCH, LabelledRows},
     sheet::Sheet,
-    vocabulary::{is_id, loose_name},
 };
 use crate::{
     column::Column,
+    label::vocabulary::{is_id, loose_name},
     limits::threads,
     source::hints::Hints,
     split::{

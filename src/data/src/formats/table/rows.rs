@@ -13,13 +13,13 @@ use super::{
     dialect::account::{LeftOut, Reason, Selection},
     sheet::Sheet,
     targets::TargetColumns,
-    vocabulary::{is_missing, is_spreadsheet_error},
 };
 use crate::{
     error::DataError,
     label::{
         names::unlabelled_marks,
         splits::{Split, SplitColumn},
+        vocabulary::{is_missing, is_spreadsheet_error},
     },
     limits::threads,
     source::hints::Hints,

@@ -12,13 +12,12 @@ use super::{
         account::{LeftOut, Omission, Reason, Selection},
         parsed::{Expected, Parsed},
     },
-    number::columns::Numbers,
+    number::Numbers,
     readers::{
         self,
         long_file::{LongFile, Threshold},
         table_file::{Content, Table},
     },
-    vocabulary::{is_missing, loose_name},
 };
 use crate::{
     column::Column,
@@ -26,6 +25,7 @@ use crate::{
     label::{
         columns::{Cells, OneHot},
         targets::Task,
+        vocabulary::{is_missing, loose_name},
     },
     limits::memory,
     source::reading::Watch,

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    formats::{folder::listing::ListedTarget, table::is_spreadsheet_error},
+    formats::folder::listing::ListedTarget,
     label::{
         columns::{Cells, OneHot},
         headers::{list_rank, may_name_label},
         joined::{is_combination, without_zero_fraction},
         names::{MAX_LABEL, quantity_refusal, unlabelled_marks},
         targets::Task,
+        vocabulary::is_spreadsheet_error,
     },
     source::hints::Hints,
     summary::listed,

@@ -11,11 +11,11 @@ use super::{
 };
 use crate::{
     contents::endings::has_sample_ending,
-    formats::table::{is_id, is_missing, is_subject},
     label::{
         columns::{Cells, settled_groups},
         names::MAX_LABEL,
         splits::{Split, SplitColumn},
+        vocabulary::{is_id, is_missing, is_subject},
     },
     source::hints::Hints,
     split::subjects::{ListColumn, is_subject_word},

@@ -4,16 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::column::{Column, LabelError, Rows};
 use crate::{
-    formats::{
-        folder::listing::ListedTarget,
-        table::{is_id, is_missing},
-    },
+    formats::folder::listing::ListedTarget,
     label::{
         collector::{SampleTarget, TargetForm},
         columns::is_withheld,
         headers::list_rank,
         joined::Joining,
         names::{MANY_LABELS, quantity_refusal},
+        vocabulary::{is_id, is_missing},
     },
     source::hints::Hints,
     summary::listed,

@@ -12,11 +12,11 @@ use super::{
     records::Records,
 };
 use crate::{
-    formats::table::{
-        number::Numeral,
+    formats::numeral::Numeral,
+    label::{
+        headers::label_rank,
         vocabulary::{is_missing, is_total, is_unit, loose_name, most_frequent},
     },
-    label::headers::label_rank,
 };
 
 /// Rows in which the header is looked for.

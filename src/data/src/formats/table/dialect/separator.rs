@@ -6,10 +6,7 @@ use super::{
     parsed::Expected,
     records::Records,
 };
-use crate::{
-    formats::table::{number::Numeral, vocabulary::most_frequent},
-    text::folded,
-};
+use crate::{formats::numeral::Numeral, label::vocabulary::most_frequent, text::folded};
 
 /// Candidates and their weights: colons and spaces also occur in times and text. The first wins a tie.
 const SEPARATORS: [(u8, f64); 6] =

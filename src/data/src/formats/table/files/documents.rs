@@ -14,6 +14,7 @@ use crate::{
             inventory,
             listing::{Inventory, ListedFile},
         },
+        spreadsheet::Spreadsheet,
         table::{
             dialect::{
                 Records, encoding,
@@ -21,7 +22,6 @@ use crate::{
             },
             rows::{LabelledRows, RowFilter, Unused},
             sheet::Sheet,
-            spreadsheet::Spreadsheet,
             targets::TargetColumns,
         },
         tree::FileTree,

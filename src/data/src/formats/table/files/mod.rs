@@ -16,7 +16,6 @@ use super::{
     rows::{LabelledRows, RowFilter, Unused},
     sheet::Sheet,
     targets::TargetColumns,
-    vocabulary::is_missing,
 };
 use crate::{
     error::DataError,
@@ -25,6 +24,7 @@ use crate::{
         columns::OneHot,
         names::unlabelled_marks,
         splits::{Split, SplitColumn},
+        vocabulary::is_missing,
     },
     source::{
         hints::Hints,

@@ -20,6 +20,7 @@ use crate::{
     formats::{
         folder::walk::all_files,
         input::read_file,
+        spreadsheet::Spreadsheet,
         table::{
             dialect::{
                 Records,
@@ -31,7 +32,6 @@ use crate::{
                 table_file::{Table, TableFile},
             },
             sheet::Sheet,
-            spreadsheet::Spreadsheet,
         },
     },
     limits::MAX_FILE,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::{
     column::dates::DatePart,
-    formats::table::vocabulary::{count_filled, is_id},
+    label::vocabulary::{count_filled, is_id},
     text::{has_word, words},
 };
 

@@ -12,7 +12,6 @@ use super::{
     rows::Unused,
     sheet::Sheet,
     targets::TargetColumns,
-    vocabulary::{is_id, is_missing, loose_name, most_frequent},
 };
 use crate::{
     column::Column,
@@ -23,6 +22,7 @@ use crate::{
         names::{MANY_LABELS, quantity_refusal},
         splits::{Split, SplitColumn},
         targets::Task,
+        vocabulary::{is_id, is_missing, loose_name, most_frequent},
         word_vote::agreement,
     },
     source::{

@@ -2,8 +2,8 @@
 
 use crate::{
     error::DataError,
-    formats::table::{identifiers::is_identifier, sheet::Sheet, vocabulary::loose_name},
-    label::headers::label_rank,
+    formats::table::{identifiers::is_identifier, sheet::Sheet},
+    label::{headers::label_rank, vocabulary::loose_name},
     summary::listed_names,
 };
 

@@ -4,8 +4,10 @@
 
 use std::collections::BTreeMap;
 
-use super::{Mark, Numeral, plain::Plain};
-use crate::formats::table::vocabulary::most_frequent;
+use crate::{
+    formats::numeral::{Mark, Numeral, Plain},
+    label::vocabulary::most_frequent,
+};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Notation {

@@ -3,13 +3,15 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    formats::table::{
-        dialect::{
-            Records,
-            parsed::{Expected, Parsed},
+    formats::{
+        numeral::Numeral,
+        table::{
+            dialect::{
+                Records,
+                parsed::{Expected, Parsed},
+            },
+            inputs::free_text::mean_words,
         },
-        inputs::free_text::mean_words,
-        number::Numeral,
     },
     summary::{counted, listed_names},
 };

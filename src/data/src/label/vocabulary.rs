@@ -65,18 +65,18 @@ pub(crate) fn is_subject(name: &str) -> bool {
     endings.filter_map(|ending| name.strip_suffix(ending)).any(|stem| has_word(SUBJECTS, stem))
 }
 
-pub(super) fn is_total(cell: &str) -> bool {
+pub(crate) fn is_total(cell: &str) -> bool {
     has_word(TOTALS, &loose_name(cell))
 }
 
 /// Whether a cell is a unit, a type or a horizontal rule.
-pub(super) fn is_unit(cell: &str) -> bool {
+pub(crate) fn is_unit(cell: &str) -> bool {
     ["(", "[", "--", ":-", "=="].iter().any(|start| cell.starts_with(start))
         || has_word(UNITS, &cell.to_lowercase())
 }
 
 /// How often each cell occurs that is not empty.
-pub(super) fn count_filled<'a>(cells: impl Iterator<Item = &'a str>) -> HashMap<&'a str, usize> {
+pub(crate) fn count_filled<'a>(cells: impl Iterator<Item = &'a str>) -> HashMap<&'a str, usize> {
     let mut counts = HashMap::new();
     for cell in cells.filter(|cell| !cell.is_empty()) {
         *counts.entry(cell).or_default() += 1;
@@ -85,7 +85,7 @@ pub(super) fn count_filled<'a>(cells: impl Iterator<Item = &'a str>) -> HashMap<
 }
 
 /// The most frequent item and its count; the greatest of equally frequent ones.
-pub(super) fn most_frequent<T: Ord>(items: impl Iterator<Item = T>) -> Option<(T, usize)> {
+pub(crate) fn most_frequent<T: Ord>(items: impl Iterator<Item = T>) -> Option<(T, usize)> {
     let mut counts = BTreeMap::new();
     for item in items {
         *counts.entry(item).or_insert(0) += 1;

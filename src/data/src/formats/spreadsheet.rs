@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::number::Numeral;
+use crate::formats::numeral::Numeral;
 
 /// Excel reads UTF-8 only after this mark.
 const BYTE_ORDER_MARK: &str = "\u{feff}";
@@ -121,7 +121,7 @@ impl Spreadsheet {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use crate::formats::spreadsheet::*;
 
     #[test]
     fn amounts_stay_numbers_and_formulas_stay_text() {
