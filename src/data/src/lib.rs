@@ -107,7 +107,7 @@ pub use crate::{
     },
     store::{
         journal::Journal,
-        jpeg_photo::encode as encode_jpeg_photo,
+        jpeg_photo::encode_jpeg_photo,
         jpeg_rows::JpegWriter,
         records::{Place, SampleStore, cache_size, disk_room},
         rows::StoredRows,

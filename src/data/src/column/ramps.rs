@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use super::{CLIP, Column, MAX_MAGNITUDE, short};
 
 /// Rounds of limiting the weight of frequent values.
-const ROUNDS: usize = 8;
+const LIMITING_ROUNDS: usize = 8;
 
 /// A number is unlike those of the training if it lies beyond them by this share of their range.
 const MARGIN: f64 = 0.25;
@@ -66,7 +66,7 @@ impl Distribution {
         }
         // A value that fills most rows would take all quantiles, so it counts as one part at most.
         let mut limit = usize::MAX;
-        for _ in 0..ROUNDS {
+        for _ in 0..LIMITING_ROUNDS {
             limit = self.total(limit).div_ceil(parts);
         }
         let total = self.total(limit);

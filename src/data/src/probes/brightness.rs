@@ -3,7 +3,7 @@
 /// With fewer images in a class, a difference may be chance.
 const MIN_IMAGES: usize = 5;
 
-pub(super) fn matter(classes: &[Vec<&[u8]>]) -> bool {
+pub(super) fn brightness_matters(classes: &[Vec<&[u8]>]) -> bool {
     [brightness, contrast].into_iter().any(|measure| {
         let classes = classes.iter().filter(|class| class.len() >= MIN_IMAGES);
         let ranges: Vec<_> = classes

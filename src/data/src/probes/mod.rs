@@ -36,8 +36,8 @@ impl Cues {
     pub(crate) fn of(dims: Dims, classes: &[Vec<&[u8]>]) -> Self {
         Self {
             handedness: handedness::matters(dims, classes),
-            brightness: brightness::matter(classes),
-            position: position::matters(dims, classes),
+            brightness: brightness::brightness_matters(classes),
+            position: position::position_matters(dims, classes),
         }
     }
 

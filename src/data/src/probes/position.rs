@@ -11,8 +11,9 @@ const EXPLAINED: i64 = 3;
 /// Classes that are compared with each other, at most.
 const MAX_CLASSES: usize = 16;
 
-pub(super) fn matters(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
-    let means: Vec<_> = classes.iter().take(MAX_CLASSES).map(|class| mean(dims, class)).collect();
+pub(super) fn position_matters(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
+    let means: Vec<_> =
+        classes.iter().take(MAX_CLASSES).map(|class| mean_image(dims, class)).collect();
     means.iter().enumerate().any(|(at, one)| {
         means[..at].iter().any(|other| {
             let apart = distance(dims, one, other, (0, 0));
@@ -23,7 +24,7 @@ pub(super) fn matters(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
 }
 
 /// The mean grey image.
-fn mean(dims: Dims, images: &[&[u8]]) -> Vec<i64> {
+fn mean_image(dims: Dims, images: &[&[u8]]) -> Vec<i64> {
     let mut sums = vec![0; dims.height * dims.columns];
     for plane in images.iter().flat_map(|image| image.chunks(dims.height * dims.columns)) {
         for (sum, pixel) in sums.iter_mut().zip(plane) {

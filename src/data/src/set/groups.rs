@@ -116,6 +116,6 @@ impl Data {
 }
 
 /// The groups of the samples of both splits. `groups` has an id for each row.
-pub(crate) fn of_samples(splits: &[Vec<Sample<'_>>; 2], groups: &[usize]) -> Vec<u32> {
+pub(crate) fn sample_groups(splits: &[Vec<Sample<'_>>; 2], groups: &[usize]) -> Vec<u32> {
     splits.iter().flatten().map(|sample| groups[sample.row] as u32).collect()
 }

@@ -85,7 +85,7 @@ impl Data {
             remarks = [found.remarks, remarks, vec![Remark::HeldOutImages]].concat();
         }
         let splits = division.splits.map(interleave);
-        let groups = groups::of_samples(&splits, &found.for_folds);
+        let groups = groups::sample_groups(&splits, &found.for_folds);
         let files = splits.iter().flatten().map(|sample| rows[sample.row].file).collect();
         let splits = splits.map(|samples| {
             let pixels =

@@ -7,7 +7,7 @@ use jpeg_encoder::{ColorType, Encoder, SamplingFactor};
 const QUALITY: u8 = 92;
 
 /// Encodes three square planes, without chroma subsampling.
-pub fn encode(photo: &[u8], side: usize) -> Option<Vec<u8>> {
+pub fn encode_jpeg_photo(photo: &[u8], side: usize) -> Option<Vec<u8>> {
     let area = side * side;
     let (red, rest) = photo.split_at_checked(area)?;
     let (green, blue) = rest.split_at_checked(area)?;
@@ -35,7 +35,7 @@ mod tests {
     #[test]
     fn a_photo_shrinks_and_hardly_changes() {
         let photo = photo();
-        let file = encode(&photo, SIDE).unwrap();
+        let file = encode_jpeg_photo(&photo, SIDE).unwrap();
         let decoded = photo_of_side(&file, SIDE).unwrap();
         let errors = photo.iter().zip(&decoded).map(|(a, b)| usize::from(a.abs_diff(*b)));
         assert!(errors.sum::<usize>() < 3 * photo.len());
@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn files_and_pixels_are_the_same_on_every_machine() {
-        let file = encode(&photo(), SIDE).unwrap();
+        let file = encode_jpeg_photo(&photo(), SIDE).unwrap();
         let hashes =
             [&file, &photo_of_side(&file, SIDE).unwrap()].map(|bytes| blake3::hash(bytes).to_hex());
         assert_eq!(
@@ -55,7 +55,7 @@ mod tests {
 
     #[test]
     fn other_sizes_and_torn_files_are_refused() {
-        let file = encode(&photo(), SIDE).unwrap();
+        let file = encode_jpeg_photo(&photo(), SIDE).unwrap();
         assert_eq!([SIDE - 1, SIDE + 1].map(|side| photo_of_side(&file, side)), [None, None]);
         assert_eq!(photo_of_side(&crate::png_file([3, SIDE, SIDE], &photo()).unwrap(), SIDE), None);
         assert!((0..file.len()).step_by(97).all(|len| photo_of_side(&file[..len], SIDE).is_none()));

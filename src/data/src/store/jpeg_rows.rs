@@ -37,8 +37,8 @@ impl JpegWriter {
 
     /// Encodes and stores a sample's photo. Fails if the disk is full.
     pub fn put(&mut self, sample: usize, photo: &[u8]) -> io::Result<()> {
-        let file =
-            jpeg_photo::encode(photo, self.frame.side()).ok_or(io::ErrorKind::InvalidInput)?;
+        let file = jpeg_photo::encode_jpeg_photo(photo, self.frame.side())
+            .ok_or(io::ErrorKind::InvalidInput)?;
         self.files.put(&[sample], &file)
     }
 }

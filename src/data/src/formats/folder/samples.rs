@@ -201,7 +201,7 @@ pub(super) fn load(
         remarks.extend(split::image_leak_warning(&splits, photos.thumbnail, hints));
     }
     let rows: Vec<usize> = splits.iter().flatten().map(|sample| sample.row).collect();
-    let groups = groups::of_samples(&splits, &groups);
+    let groups = groups::sample_groups(&splits, &groups);
     let pixels = StoredRows::from_places(
         Arc::clone(workspace.previews.records()),
         findings.places(),

@@ -48,7 +48,7 @@ pub(crate) fn open(file: &Path, reading: &Reading) -> Result<Data, DataError> {
     let total = unpacked_size(&mut archive).map_err(refused)?;
     // No array is read before all are known to be within the limits.
     for name in ARRAYS.concat() {
-        let checked = array(&mut archive, name).and_then(|array| table::check_size(&array));
+        let checked = array(&mut archive, name).and_then(|array| table::check_table_size(&array));
         checked.map_err(|mismatch| in_file((name, mismatch)))?;
     }
     if total > limits::max_unpacked(length) {
@@ -79,7 +79,7 @@ fn unpacked_size(archive: &mut Archive) -> Result<u64, String> {
 fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, ArrayMismatch> {
     let [[first, _], _] = ARRAYS;
     if table::is_table(&array(archive, first).map_err(|mismatch| (first, mismatch))?) {
-        return table::set(archive, reading);
+        return table::table_set(archive, reading);
     }
     let (dims, train) = split(archive, ARRAYS[0])?;
     let (other, test) = split(archive, ARRAYS[1])?;

@@ -22,7 +22,7 @@ pub(super) fn is_table(array: &Array<impl Read>) -> bool {
 }
 
 /// Checks an array against the limits of tables, if it is one.
-pub(super) fn check_size(array: &Array<impl Read>) -> Result<(), Mismatch> {
+pub(super) fn check_table_size(array: &Array<impl Read>) -> Result<(), Mismatch> {
     match array.shape[..] {
         [count, width] if is_table(array) => check_cells(count, width),
         _ => Ok(()),
@@ -39,9 +39,9 @@ fn check_cells(count: usize, width: usize) -> Result<(), Mismatch> {
     ))))
 }
 
-pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, ArrayMismatch> {
+pub(super) fn table_set(archive: &mut Archive, reading: &Reading) -> Result<Data, ArrayMismatch> {
     let [[x_train, y_train], [x_test, y_test]] = super::ARRAYS;
-    let (width, train) = rows(archive, x_train)?;
+    let (width, train) = table_rows(archive, x_train)?;
     let columns =
         if reading.table.is_empty() { fit_columns(&train, width) } else { reading.table.clone() };
     let position =
@@ -69,7 +69,7 @@ pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, Arra
     let train_labels = labels_for(archive, [x_train, y_train], train.len() / width, "row")?;
     let first = split(&train, train_labels)?;
     drop(train);
-    let (other, test) = rows(archive, x_test)?;
+    let (other, test) = table_rows(archive, x_test)?;
     if other != width {
         let expected = format!("{} like x_train", counted(width, "column"));
         return Err((x_test, Mismatch::new(expected, other)));
@@ -84,7 +84,10 @@ pub(super) fn set(archive: &mut Archive, reading: &Reading) -> Result<Data, Arra
 }
 
 /// The width of an array, and its numbers row by row.
-fn rows(archive: &mut Archive, name: &'static str) -> Result<(usize, Vec<f64>), ArrayMismatch> {
+fn table_rows(
+    archive: &mut Archive,
+    name: &'static str,
+) -> Result<(usize, Vec<f64>), ArrayMismatch> {
     let named = |mismatch| (name, mismatch);
     let array = array(archive, name).map_err(named)?;
     let [count, width] = array.shape[..] else {

@@ -67,7 +67,7 @@ pub(super) fn read(source: &Source) -> io::Result<Footer> {
     if footer.has(8) {
         return Err(encrypted());
     }
-    let fields = schema::read(&mut footer.children(2))?;
+    let fields = schema::read_schema(&mut footer.children(2))?;
     let leaves: usize = fields.iter().map(|field| field.leaves.len()).sum();
     let mut groups = Vec::new();
     let mut total = 0_usize;

@@ -1,14 +1,15 @@
 //! The columns of a Parquet file, and what their values mean.
 
-use std::io;
-use std::sync::Arc;
+use std::{io, sync::Arc};
 
 use parquet::basic::Type;
 use parquet::schema::types::{self, ColumnDescPtr, ColumnDescriptor};
 
-use super::source::{at_most, damaged, ensure};
-use super::spelling::Kind;
-use super::thrift::Fields;
+use super::{
+    source::{at_most, damaged, ensure},
+    spelling::Kind,
+    thrift::Fields,
+};
 use crate::limits::MAX_PIXELS;
 
 /// The widest sample, with room for labels and ids.
@@ -68,7 +69,7 @@ struct Levels {
     repetition: i16,
 }
 
-pub(super) fn read(elements: &mut dyn Iterator<Item = Fields>) -> io::Result<Vec<Field>> {
+pub(super) fn read_schema(elements: &mut dyn Iterator<Item = Fields>) -> io::Result<Vec<Field>> {
     let count = elements.next().ok_or_else(damaged)?.size(5)?;
     at_most(count, MAX_COLUMNS, "columns", "write fewer")?;
     let mut fields = Vec::new();

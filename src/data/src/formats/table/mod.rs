@@ -346,7 +346,13 @@ impl Job<'_> {
             remarks.extend(inputs::target_leakage::remark(first, &inputs, train, hints));
             remarks.extend(others(inputs::spelling::record(sheet, &inputs, hints, &mut details)));
         } else if hints.has_inherited_inputs {
-            remarks.extend(inputs::ignored::remark(first, grouping.column, train, &inputs, hints)?);
+            remarks.extend(inputs::ignored::ignored_by_model(
+                first,
+                grouping.column,
+                train,
+                &inputs,
+                hints,
+            )?);
         }
 
         inputs::check_size(

@@ -252,7 +252,7 @@ fn join(lists: &[(&List<'_>, &Column)], images: &[Path], hints: &Hints) -> Resul
     ties.retain(|image| claims[*image].is_none());
     let paths =
         |indices: BTreeSet<usize>| Vec::from_iter(indices.into_iter().map(|at| &images[at]));
-    let disputes = votes::remarks(&paths(majorities), &paths(ties));
+    let disputes = votes::dispute_remarks(&paths(majorities), &paths(ties));
     let of_images = claims.into_iter().zip(images).map(|(claim, path)| {
         let Claim { label, split, lacks_split, .. } = claim?;
         let split = split.or(path.split()).or((!lacks_split).then_some(Split::Train));

@@ -90,16 +90,16 @@ fn winner<'a>(votes: &Votes<'a>) -> Option<&'a str> {
 }
 
 /// Names the images on which rows disagree.
-pub(super) fn remarks(majorities: &[&Path], ties: &[&Path]) -> Vec<String> {
+pub(super) fn dispute_remarks(majorities: &[&Path], ties: &[&Path]) -> Vec<String> {
     let mut remarks = Vec::new();
     if !majorities.is_empty() {
         let count = counted(majorities.len(), "file");
-        let names = listed(majorities.iter().map(name));
+        let names = listed(majorities.iter().map(shown_name));
         remarks.push(format!("the majority decides for {count} whose rows disagree: {names}"));
     }
     if !ties.is_empty() {
         let count = counted(ties.len(), "file");
-        let names = ties.iter().take(MAX_NAMED).map(name).collect::<Vec<_>>().join(", ");
+        let names = ties.iter().take(MAX_NAMED).map(shown_name).collect::<Vec<_>>().join(", ");
         let more = if ties.len() > MAX_NAMED { " and others" } else { "" };
         remarks.push(format!(
             "{count} without a label for a tie between labels (add a row to decide): {names}{more}"
@@ -108,6 +108,6 @@ pub(super) fn remarks(majorities: &[&Path], ties: &[&Path]) -> Vec<String> {
     remarks
 }
 
-fn name(image: &&Path) -> String {
+fn shown_name(image: &&Path) -> String {
     shown(&image.text).into_owned()
 }

@@ -97,7 +97,7 @@ impl Finder<'_> {
             }
             inner.extend(folders(&entries).cloned());
         }
-        match nesting::judge(outer, &inner) {
+        match nesting::judge_nesting(outer, &inner) {
             Outer::Classes => Ok(false),
             Outer::Parts => Ok(true),
             Outer::Unclear if inner.iter().all(|folder| self.is_known(folder)) => Ok(true),

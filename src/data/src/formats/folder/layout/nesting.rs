@@ -40,7 +40,7 @@ fn may_be_class(folder: &Entry) -> bool {
 }
 
 /// `inner` has the folders within all of the `outer` ones.
-pub(super) fn judge(outer: &[Entry], inner: &[Entry]) -> Outer {
+pub(super) fn judge_nesting(outer: &[Entry], inner: &[Entry]) -> Outer {
     let names: BTreeSet<String> =
         inner.iter().filter(|folder| may_be_class(folder)).map(name).collect();
     let repeat = names.len() > 1 && names.len() * 2 <= inner.len();

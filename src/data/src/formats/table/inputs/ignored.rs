@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// A remark on the categories, ranges and columns of the training rows that `inputs` lack.
-pub(in crate::formats::table) fn remark(
+pub(in crate::formats::table) fn ignored_by_model(
     LabelledRows { sheet, column: label, unused, .. }: &LabelledRows,
     group: Option<usize>,
     train: &[Sample<'_>],

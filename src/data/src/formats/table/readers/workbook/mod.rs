@@ -59,7 +59,7 @@ pub(super) fn parse(
     expected: &Expected,
     watch: &mut Watch<'_>,
 ) -> Result<Parsed, DataError> {
-    let extras = parts::check(file, bytes)?;
+    let extras = parts::check_parts(file, bytes)?;
     let interprets = expected.behaviour.interprets_workbooks;
     let mut workbook = Xlsx::new(Cursor::new(bytes)).map_err(|error| invalid(file, &error))?;
     let sheets = workbook.sheets_metadata().iter();
@@ -219,7 +219,7 @@ fn cells<'a>(
         let text = if is_percentage && let DataRef::Float(fraction) = value {
             values::percentage(*fraction)
         } else {
-            values::text(value)
+            values::as_text(value)
         };
         if text.trim().is_empty() {
             continue;

@@ -58,7 +58,7 @@ impl Write for Extras {
 }
 
 /// Unpacks every part once, because the library trusts them and the sizes in a zip may be false.
-pub(super) fn check(file: &Path, bytes: &[u8]) -> Result<Extras, DataError> {
+pub(super) fn check_parts(file: &Path, bytes: &[u8]) -> Result<Extras, DataError> {
     let failed = |error: io::Error| damaged(file, &error);
     // Without the corrections of `zip_archive`: these must be the very parts that the library will see.
     let mut zip = ZipArchive::new(Cursor::new(bytes)).map_err(|error| failed(error.into()))?;

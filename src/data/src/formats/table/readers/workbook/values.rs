@@ -15,11 +15,11 @@ pub(super) fn percentage(fraction: f64) -> String {
     let moved = scientific.split_once('e').and_then(|(digits, exponent)| {
         format!("{digits}e{}", exponent.parse::<i32>().ok()? + 2).parse().ok()
     });
-    text(&DataRef::Float(moved.unwrap_or(fraction))) + "%"
+    as_text(&DataRef::Float(moved.unwrap_or(fraction))) + "%"
 }
 
 /// A value as Excel writes it to CSV, without its format.
-pub(super) fn text(value: &DataRef<'_>) -> String {
+pub(super) fn as_text(value: &DataRef<'_>) -> String {
     match value {
         DataRef::Int(number) => number.to_string(),
         DataRef::Float(number) if *number == 0.0 || (1e-20..1e20).contains(&number.abs()) => {
