@@ -4,7 +4,7 @@ use std::io::Write;
 
 use flate2::{Compression, write::GzEncoder};
 
-use crate::digits::random::Stream;
+use crate::digits::Stream;
 
 /// A PNG of `columns` x `rows` pixels, all of this colour: one number for grey, three for RGB.
 pub(crate) fn png(columns: u32, rows: u32, colour: &[u8]) -> Vec<u8> {

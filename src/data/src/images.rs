@@ -1,4 +1,4 @@
-//! Images as bytes, and batches of them as floating-point matrices.
+//! Images as bytes, as batches of floating-point numbers, and as PNG files.
 
 use std::fmt;
 
@@ -68,6 +68,26 @@ pub fn gather_in(old: Array2<f32>, images: &Images, samples: &[u32]) -> Array2<f
         row.zip_mut_with(&pixels, |to, &from| *to = f32::from(from) / 255.0);
     }
     batch
+}
+
+/// A PNG file of planes with these channels, rows and columns.
+///
+/// # Errors
+/// If the planes do not have that size.
+pub fn png_file(
+    [channels, height, columns]: [usize; 3],
+    planes: &[u8],
+) -> Result<Vec<u8>, png::EncodingError> {
+    let mut file = Vec::new();
+    let mut encoder = png::Encoder::new(&mut file, columns as u32, height as u32);
+    encoder.set_color(if channels == 1 { png::ColorType::Grayscale } else { png::ColorType::Rgb });
+    encoder.set_compression(png::Compression::Fast);
+    let mut pixels = Vec::<u8>::with_capacity(planes.len());
+    for at in 0..height * columns {
+        pixels.extend(planes.iter().skip(at).step_by(height * columns));
+    }
+    encoder.write_header()?.write_image_data(&pixels)?;
+    Ok(file)
 }
 
 #[cfg(test)]

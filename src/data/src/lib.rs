@@ -44,9 +44,8 @@ pub use set::{
     Data, Split,
     arrays::ArrayError,
     batches::{BatchSizeError, Batches},
-    sample_kind::SampleKind,
 };
-pub use shape::Shape;
+pub use shape::{SampleKind, Shape};
 pub use source::{
     MOST_DIGITS, Source,
     choices::{DateOrder, GroupBy, LabelSource, SplitRule},
@@ -64,14 +63,13 @@ pub use crate::{
         names::{ORIGINS_FILE, UNSURE_FOLDER},
         table_ending,
     },
-    conventions::{Background, Details},
+    conventions::{Background, Baseline, Details},
     file_type::lfs_pointer,
     formats::{
         folder::{
             FoundImage, ImageList, file_state, holds_any_file, image_paths, images_below,
             is_container, visit_images,
         },
-        png_writer::png_file,
         spreadsheet::Spreadsheet,
         table::{
             PredictionBlock, PredictionInput, PredictionRecord, column_names, documents_as_csv,
@@ -79,10 +77,11 @@ pub use crate::{
         },
     },
     frame::{Frame, MAX_PHOTO_SIDE, PHOTO_SIDE, Turn},
+    images::png_file,
     label::{BYTE_CLASSES, targets::MAX_LABELS},
     limits::{
         MAX_FILE, memory,
-        parallel_pass::{ParallelPass, decoding_threads},
+        threads::{ParallelPass, decoding_threads},
     },
     picture::{
         photo, photo_of_side as decode_jpeg_photo, photo_pair, picture, preview, rescaled,
@@ -90,7 +89,7 @@ pub use crate::{
         tones::{Tones, Window},
     },
     probes::Cues,
-    set::{features::FileHash, manifest, pooled::FeatureRow},
+    set::{features::FeatureRow, manifest},
     source::{
         PRIVATE, UNKNOWN,
         hints::{Hints, TextColumns},
@@ -98,25 +97,20 @@ pub use crate::{
         remark::Remark,
     },
     split::{
+        FileHash, Fingerprint,
         division::{
             record::{Overlap, SplitPlan, SplitRecord},
             seen::SeenSamples,
         },
         folds::{Fold, Folds, folds},
-        order::Fingerprint,
     },
     store::{
         journal::Journal,
-        jpeg_photo::encode_jpeg_photo,
-        jpeg_rows::JpegWriter,
+        jpeg_rows::{JpegWriter, encode_jpeg_photo},
         records::{Place, SampleStore, cache_size, disk_room},
-        rows::StoredRows,
+        rows::{ArrivingContent, StoredRows},
         texts::Texts,
         workspace::{FrameForecast, Outlook, Workspace},
     },
     summary::{counted, describe_set, listed_names, rounded},
 };
-#[doc(hidden)]
-pub use split::baseline::Baseline;
-#[doc(hidden)]
-pub use store::arriving::ArrivingContent;

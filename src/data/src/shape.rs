@@ -1,4 +1,4 @@
-//! The dimensions of a data set and of an image.
+//! The dimensions of a data set and of an image, and the kinds of samples.
 
 use std::{fmt, ops::Range};
 
@@ -118,4 +118,18 @@ impl fmt::Display for Dims {
         let kind = if self.channels == 1 { "grey" } else { "RGB" };
         write!(f, "{} x {} {kind}", self.columns, self.height)
     }
+}
+
+/// What the samples of a set are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SampleKind {
+    /// Small images, which a network reads as they are.
+    Pixels,
+    /// Rows of a table, with a byte for each input.
+    Table,
+    /// What a frozen backbone has computed from photos.
+    Features,
+    /// Photos for fine-tuning, which are resized as pretrained networks expect it and stay on disk.
+    Photos,
 }

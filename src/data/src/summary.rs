@@ -4,8 +4,7 @@ use std::fmt::Display;
 
 use crate::{
     column::Column,
-    set::sample_kind::SampleKind,
-    shape::Shape,
+    shape::{SampleKind, Shape},
     text::{shown, thousands},
 };
 

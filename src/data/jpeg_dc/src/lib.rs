@@ -7,12 +7,12 @@
 mod component;
 mod huffman;
 mod scan;
-mod segment;
+
+use memchr::memchr;
 
 use component::Components;
 use huffman::{AcSkipper, Huffman};
 use scan::{Coding, Scan, ScanComponent};
-pub use segment::{Segment, segment};
 
 /// The side of a block, in pixels.
 pub const BLOCK_SIDE: usize = component::SIDE;
@@ -136,5 +136,35 @@ impl<'a> Tables<'a> {
         let members = own.as_chunks::<2>().0.iter().map(member).collect::<Option<Vec<_>>>()?;
         let is_usual = !members.is_empty() && members.len() <= components.all.len();
         is_usual.then_some(Some(Scan { members, shift: shifts & 15, interval: self.interval }))
+    }
+}
+
+/// A segment of a JPEG.
+#[derive(Debug)]
+pub struct Segment<'a> {
+    /// The byte after 0xff.
+    pub marker: u8,
+    /// The bytes after the length field.
+    pub content: &'a [u8],
+    /// The offset of its end.
+    pub next: usize,
+}
+
+/// The next segment at or after `at`, skipping scan data; `None` if the file is truncated.
+pub fn segment(bytes: &[u8], mut at: usize) -> Option<Segment<'_>> {
+    loop {
+        at += memchr(0xff, bytes.get(at..)?)?;
+        at += bytes[at..].iter().position(|&byte| byte != 0xff)? + 1;
+        match bytes[at - 1] {
+            // A stuffed byte, or a marker without a segment.
+            0x00 | 0x01 | 0xd0..=0xd8 => {}
+            marker @ 0xd9 => return Some(Segment { marker, content: &[], next: at }),
+            marker => {
+                let length =
+                    usize::from(u16::from_be_bytes(*bytes.get(at..)?.first_chunk()?)).max(2);
+                let content = bytes.get(at + 2..at + length)?;
+                return Some(Segment { marker, content, next: at + length });
+            }
+        }
     }
 }

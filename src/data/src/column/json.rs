@@ -3,10 +3,7 @@
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
-use super::{
-    Column,
-    texts::{MAX_FEATURES, MAX_NAME_BYTES, MAX_TEXT_COLUMNS, numbers_in},
-};
+use super::{Column, MAX_FEATURES, MAX_NAME_BYTES, MAX_TEXT_COLUMNS, numbers_in};
 
 #[derive(Serialize, Deserialize)]
 #[serde(untagged, deny_unknown_fields)]
@@ -41,7 +38,7 @@ pub fn serialize<S: Serializer>(inputs: &[Column], to: S) -> Result<S::Ok, S::Er
     entries.serialize(to)
 }
 
-fn malformed<E: Error>() -> E {
+fn malformed<E: serde::de::Error>() -> E {
     E::custom("the inputs of a text column are malformed")
 }
 

@@ -3,7 +3,8 @@
 use crate::{
     label::BYTE_CLASSES,
     limits::MAX_SAMPLES,
-    set::{Data, Split, sample_kind::SampleKind},
+    set::{Data, Split},
+    shape::SampleKind,
     source::{choices::SplitRule, kind_of, remark::Remark},
     split::division::record::{Overlap, SplitPlan},
 };

@@ -1,7 +1,5 @@
 //! What a file, a folder or an archive holds, as far as names and first bytes tell.
 
-pub(crate) mod endings;
-pub(crate) mod medium;
 pub(crate) mod names;
 
 use std::{collections::BTreeSet, io::Read as _, path::Path};
@@ -17,8 +15,8 @@ use crate::{
     },
     label::targets::Task,
 };
-use endings::is_photo;
-use medium::Medium;
+use names::Medium;
+use names::is_photo;
 use names::{Confidence, TableName};
 
 /// Bytes that tell whether a file is text.

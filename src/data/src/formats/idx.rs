@@ -224,7 +224,7 @@ mod tests {
 
     #[test]
     fn no_damage_makes_the_reader_panic() {
-        let mut random = crate::digits::random::Stream::new(4, 0, 0);
+        let mut random = crate::digits::Stream::new(4, 0, 0);
         let images = images(2, 2 * 784);
         let labels = labels(&[3, 1, 4, 1, 5]);
         let two = [gzip(&images[..50]), gzip(&images[50..])].concat();

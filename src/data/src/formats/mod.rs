@@ -9,7 +9,6 @@ mod mnist;
 mod npz;
 mod numeral;
 pub(crate) mod parquet;
-pub(crate) mod png_writer;
 pub(crate) mod spreadsheet;
 pub(crate) mod table;
 pub(crate) mod tree;

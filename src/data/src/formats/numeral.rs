@@ -174,42 +174,6 @@ fn is_suffix(text: &str) -> bool {
             && !letters.contains(|letter: char| letter.is_ascii_digit() || ",;".contains(letter)))
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn numbers_are_read_with_their_mark_and_unit() {
-        for (cell, mark, value, unit) in [
-            ("-1.5e-3", Mark::Point, -0.0015, ""),
-            (".5", Mark::Point, 0.5, ""),
-            ("$1,200.50", Mark::Point, 1200.5, "$"),
-            ("($34.70)", Mark::Point, -34.7, "$"),
-            ("CHF 1'234.-", Mark::Point, 1234.0, "CHF"),
-            ("Rs.12,34,567", Mark::Point, 1_234_567.0, "Rs."),
-            ("１２３円", Mark::Point, 123.0, "円"),
-            ("1.234,5 €", Mark::Comma, 1234.5, "€"),
-            ("−1\u{202f}234,5", Mark::Comma, -1234.5, ""),
-            ("1,5E+02", Mark::Comma, 150.0, ""),
-            ("12,5%", Mark::Comma, 12.5, "%"),
-            ("70 m2", Mark::Comma, 70.0, "m2"),
-            ("5EUR", Mark::Comma, 5.0, "EUR"),
-        ] {
-            let written = Numeral::of(cell).unwrap();
-            assert_eq!((written.value(mark), written.unit), (Some(value), unit), "{cell}");
-        }
-    }
-
-    #[test]
-    fn dates_codes_and_bounds_are_no_numbers() {
-        let cells =
-            "01.02.2024 2024-01-02 1/2 12:30 10.0.0.1 P017 <0.1 65+ 10-20 inf 1e999 1,2,3 - .";
-        for cell in cells.split(' ') {
-            assert!(!Numeral::is_number(cell), "{cell}");
-        }
-    }
-}
-
 /// So many digits, and their power of ten, are exact as floats. Their quotient is then rounded correctly.
 const EXACT_DIGITS: usize = 15;
 
@@ -256,8 +220,39 @@ impl Plain {
 
 #[cfg(test)]
 mod tests {
-    use crate::digits::random::Stream;
-    use crate::formats::numeral::{Numeral, *};
+    use super::*;
+    use crate::digits::Stream;
+
+    #[test]
+    fn numbers_are_read_with_their_mark_and_unit() {
+        for (cell, mark, value, unit) in [
+            ("-1.5e-3", Mark::Point, -0.0015, ""),
+            (".5", Mark::Point, 0.5, ""),
+            ("$1,200.50", Mark::Point, 1200.5, "$"),
+            ("($34.70)", Mark::Point, -34.7, "$"),
+            ("CHF 1'234.-", Mark::Point, 1234.0, "CHF"),
+            ("Rs.12,34,567", Mark::Point, 1_234_567.0, "Rs."),
+            ("１２３円", Mark::Point, 123.0, "円"),
+            ("1.234,5 €", Mark::Comma, 1234.5, "€"),
+            ("−1\u{202f}234,5", Mark::Comma, -1234.5, ""),
+            ("1,5E+02", Mark::Comma, 150.0, ""),
+            ("12,5%", Mark::Comma, 12.5, "%"),
+            ("70 m2", Mark::Comma, 70.0, "m2"),
+            ("5EUR", Mark::Comma, 5.0, "EUR"),
+        ] {
+            let written = Numeral::of(cell).unwrap();
+            assert_eq!((written.value(mark), written.unit), (Some(value), unit), "{cell}");
+        }
+    }
+
+    #[test]
+    fn dates_codes_and_bounds_are_no_numbers() {
+        let cells =
+            "01.02.2024 2024-01-02 1/2 12:30 10.0.0.1 P017 <0.1 65+ 10-20 inf 1e999 1,2,3 - .";
+        for cell in cells.split(' ') {
+            assert!(!Numeral::is_number(cell), "{cell}");
+        }
+    }
 
     #[test]
     fn plain_numbers_have_the_bits_that_the_general_reader_gives() {

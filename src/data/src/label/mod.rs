@@ -2,7 +2,6 @@
 
 pub(crate) mod collector;
 pub(crate) mod columns;
-pub(crate) mod headers;
 pub(crate) mod joined;
 pub(crate) mod names;
 pub(crate) mod splits;

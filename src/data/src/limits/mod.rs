@@ -1,7 +1,6 @@
 //! The limits of a data set.
 
 pub mod memory;
-pub(crate) mod parallel_pass;
 pub(crate) mod threads;
 
 use std::io;

@@ -1,12 +1,16 @@
-//! Spreads independent pieces of work over a few threads. The results do not depend on their number.
+//! Spreads independent pieces of work over a few threads, at once or in batches. The results do not depend on their number.
 
 use std::{
+    mem::take,
+    panic::resume_unwind,
     sync::{
         OnceLock,
         atomic::{AtomicUsize, Ordering},
     },
-    thread,
+    thread::{self, Scope, ScopedJoinHandle},
 };
+
+use super::memory;
 
 /// More would only wait for memory.
 const MAX_THREADS: usize = 4;
@@ -54,6 +58,81 @@ pub(crate) fn map_on<T: Send + Sync>(
         }
     });
     results.into_iter().filter_map(OnceLock::into_inner).collect()
+}
+
+/// The files and the bytes that a thread gets at a time.
+pub(crate) const BATCH: usize = 32;
+const BATCH_BYTES: usize = 8 << 20;
+
+/// A thread may hold a large photo.
+const THREAD_BYTES: u64 = 300 << 20;
+
+/// As many of these threads as the free memory allows.
+pub fn decoding_threads(threads: usize) -> usize {
+    memory::room().map_or(threads, |room| threads.min((room / THREAD_BYTES) as usize)).max(1)
+}
+
+/// Works on files in batches: the caller reads one batch while other threads work on the one before.
+///
+/// Files come back with their results, in the order in which they were pushed.
+#[expect(missing_debug_implementations, reason = "it holds a closure")]
+pub struct ParallelPass<'scope, 'env, File, Output> {
+    scope: &'scope Scope<'scope, 'env>,
+    threads: usize,
+    work: &'env (dyn Fn(&File) -> Output + Sync),
+    batch: Vec<File>,
+    batch_bytes: usize,
+    running: Option<ScopedJoinHandle<'scope, Vec<(File, Output)>>>,
+}
+
+impl<'scope, 'env, File: Send + Sync, Output: Send + Sync>
+    ParallelPass<'scope, 'env, File, Output>
+{
+    /// A pass that applies `work` to each file.
+    pub fn new(
+        scope: &'scope Scope<'scope, 'env>,
+        threads: usize,
+        work: &'env (dyn Fn(&File) -> Output + Sync),
+    ) -> Self {
+        Self { scope, threads, work, batch: Vec::new(), batch_bytes: 0, running: None }
+    }
+
+    /// Adds a file of so many `bytes`. If that fills a batch, it returns the one before.
+    pub fn push(&mut self, file: File, bytes: usize) -> Vec<(File, Output)> {
+        self.batch.push(file);
+        self.batch_bytes += bytes;
+        if self.batch.len() < BATCH * self.threads && self.batch_bytes < BATCH_BYTES * self.threads
+        {
+            return Vec::new();
+        }
+        let done = self.join();
+        self.running = Some(self.scope.spawn(self.take_batch()));
+        done
+    }
+
+    /// Completes and returns all remaining files.
+    pub fn drain(&mut self) -> Vec<(File, Output)> {
+        let mut done = self.join();
+        done.extend(self.take_batch()());
+        done
+    }
+
+    fn take_batch(
+        &mut self,
+    ) -> impl FnOnce() -> Vec<(File, Output)> + use<'scope, 'env, File, Output> {
+        let Self { threads, work, .. } = *self;
+        let batch = take(&mut self.batch);
+        self.batch_bytes = 0;
+        move || {
+            let results = map_on(threads, batch.len(), |at| work(&batch[at]), &mut |_| {});
+            batch.into_iter().zip(results).collect()
+        }
+    }
+
+    fn join(&mut self) -> Vec<(File, Output)> {
+        let Some(thread) = self.running.take() else { return Vec::new() };
+        thread.join().unwrap_or_else(|panic| resume_unwind(panic))
+    }
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 
 use ffp2p_jpeg_dc::{Segment, segment};
 
-use super::flaw::ImageFlaw;
+use super::raster::ImageFlaw;
 
 pub(super) const PNG: &[u8] = b"\x89PNG\r\n\x1a\n";
 

@@ -2,10 +2,7 @@
 
 use image::{DynamicImage, GrayImage, RgbImage, metadata::Orientation};
 
-use super::{
-    flaw::ImageFlaw,
-    raster::{Raster, damaged},
-};
+use super::raster::{ImageFlaw, Raster, damaged};
 use crate::shape::Dims;
 
 /// The tag of the orientation.

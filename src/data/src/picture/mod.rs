@@ -6,7 +6,6 @@
 mod bicubic;
 mod container;
 mod exif;
-mod flaw;
 #[cfg(feature = "heic")]
 mod heic;
 pub(crate) mod kept;
@@ -33,9 +32,9 @@ use crate::{
 use container::{JPEG, MAX_SCANS, PNG, Stripped};
 use tones::{Converter, Seen, Tones};
 
-pub use flaw::ImageFlaw;
 pub(crate) use model_input::enlarged;
 pub use model_input::{photo, photo_pair, picture, preview, rescaled, shorter_side};
+pub use raster::ImageFlaw;
 pub(crate) use raster::Target;
 use raster::{Raster, damaged};
 

@@ -5,8 +5,7 @@ use std::io::Cursor;
 use image::{DynamicImage, ImageDecoder, ImageFormat, ImageReader, Limits};
 
 use super::{
-    flaw::ImageFlaw,
-    raster::{Raster, Target, damaged},
+    raster::{ImageFlaw, Raster, Target, damaged},
     tones::Converter,
 };
 

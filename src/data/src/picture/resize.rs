@@ -109,7 +109,7 @@ mod tests {
 
     fn noise(columns: usize, height: usize, channels: usize) -> (Dims, Vec<u8>) {
         let dims = Dims { height, columns, channels };
-        let mut random = crate::digits::random::Stream::new(5, 0, 0);
+        let mut random = crate::digits::Stream::new(5, 0, 0);
         (dims, (0..dims.values()).map(|_| random.below(256) as u8).collect())
     }
 

@@ -9,8 +9,7 @@ use tiff::{
 };
 
 use super::{
-    flaw::ImageFlaw,
-    raster::{Raster, Target, damaged},
+    raster::{ImageFlaw, Raster, Target, damaged},
     tones::Converter,
 };
 

@@ -3,14 +3,7 @@
 //! Rule: only training images and integer arithmetic, so that every machine chooses the same settings.
 
 pub(crate) mod background;
-mod brightness;
-mod examination;
 mod handedness;
-mod position;
-pub(crate) mod shading;
-
-#[cfg(test)]
-mod tests;
 
 use crate::{
     label::{BYTE_CLASSES, Label, class_sizes},
@@ -36,8 +29,8 @@ impl Cues {
     pub(crate) fn of(dims: Dims, classes: &[Vec<&[u8]>]) -> Self {
         Self {
             handedness: handedness::matters(dims, classes),
-            brightness: brightness::brightness_matters(classes),
-            position: position::position_matters(dims, classes),
+            brightness: brightness_matters(classes),
+            position: position_matters(dims, classes),
         }
     }
 
@@ -72,3 +65,87 @@ pub(crate) fn examples(labels: &[Label]) -> Vec<Vec<usize>> {
     classes.retain(|class| !class.is_empty());
     classes
 }
+
+/// With fewer images in a class, a difference may be chance.
+const MIN_IMAGES: usize = 5;
+
+/// Whether two classes differ in the brightness or the contrast of whole images: lamp on and lamp off, fog and sun.
+fn brightness_matters(classes: &[Vec<&[u8]>]) -> bool {
+    [brightness, contrast].into_iter().any(|measure| {
+        let classes = classes.iter().filter(|class| class.len() >= MIN_IMAGES);
+        let ranges: Vec<_> = classes
+            .map(|class| usual_range(class.iter().map(|image| measure(image)).collect()))
+            .collect();
+        ranges.iter().map(|(_, high)| high).min() < ranges.iter().map(|(low, _)| low).max()
+    })
+}
+
+/// The range of the values without the lowest and the highest sixth.
+fn usual_range(mut values: Vec<u8>) -> (u8, u8) {
+    values.sort_unstable();
+    (values[values.len() / 6], values[values.len() - 1 - values.len() / 6])
+}
+
+/// By percentiles, so that the amount of ink in a drawing does not count: normalising keeps that.
+fn brightness(image: &[u8]) -> u8 {
+    percentile(image, 50)
+}
+
+fn contrast(image: &[u8]) -> u8 {
+    percentile(image, 99) - percentile(image, 1)
+}
+
+fn percentile(image: &[u8], percent: usize) -> u8 {
+    let mut levels = image.to_vec();
+    let (_, level, _) = levels.select_nth_unstable(image.len() * percent / 100);
+    *level
+}
+
+/// Pixels by which two images can approach each other when both are shifted.
+const REACH: isize = 4;
+
+/// A shift explains the difference of two classes if it makes their squared distance this many times smaller.
+const EXPLAINED: i64 = 3;
+
+/// Classes that are compared with each other, at most.
+const MAX_CLASSES: usize = 16;
+
+/// Whether one class is another one moved by a few pixels: a level in a gauge, a part in or out of place.
+fn position_matters(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
+    let means: Vec<_> =
+        classes.iter().take(MAX_CLASSES).map(|class| mean_image(dims, class)).collect();
+    means.iter().enumerate().any(|(at, one)| {
+        means[..at].iter().any(|other| {
+            let apart = distance(dims, one, other, (0, 0));
+            let mut shifts = (-REACH..=REACH).flat_map(|y| (-REACH..=REACH).map(move |x| (y, x)));
+            shifts.any(|shift| EXPLAINED * distance(dims, one, other, shift) < apart)
+        })
+    })
+}
+
+/// The mean grey image.
+fn mean_image(dims: Dims, images: &[&[u8]]) -> Vec<i64> {
+    let mut sums = vec![0; dims.height * dims.columns];
+    for plane in images.iter().flat_map(|image| image.chunks(dims.height * dims.columns)) {
+        for (sum, pixel) in sums.iter_mut().zip(plane) {
+            *sum += i64::from(*pixel);
+        }
+    }
+    sums.into_iter().map(|sum| 16 * sum / images.len() as i64).collect()
+}
+
+/// The squared distance after shifting one image; its edge is repeated.
+fn distance(dims: Dims, one: &[i64], other: &[i64], (down, right): (isize, isize)) -> i64 {
+    let moved = |at: usize, by, size: usize| at.saturating_add_signed(by).min(size - 1);
+    let mut sum = 0;
+    for (y, row) in other.chunks(dims.columns).enumerate() {
+        let from = &one[moved(y, down, dims.height) * dims.columns..];
+        for (x, level) in row.iter().enumerate() {
+            sum += (level - from[moved(x, right, dims.columns)]).pow(2);
+        }
+    }
+    sum
+}
+
+#[cfg(test)]
+mod tests;

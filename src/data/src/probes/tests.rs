@@ -1,7 +1,7 @@
 //! Small drawn sets, each with one cue or none.
 
 use super::*;
-use crate::{conventions::Background, digits::random::Stream};
+use crate::{conventions::Background, digits::Stream};
 
 const SIDE: usize = 16;
 const DIMS: Dims = Dims { height: SIDE, columns: SIDE, channels: 1 };

@@ -6,14 +6,13 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::sample_kind::SampleKind;
 use crate::{
     backbone_id::BackboneId,
     column::Column,
     frame::MAX_PHOTO_SIDE,
     label::targets::{MAX_TARGET_BYTES, Task},
     limits::set_bytes,
-    shape::{Dims, Shape},
+    shape::{Dims, SampleKind, Shape},
 };
 
 /// Bytes of a piece of the content; the last one may be shorter.

@@ -2,19 +2,15 @@
 
 pub(crate) mod arrays;
 pub(crate) mod batches;
-mod description;
 pub(crate) mod features;
-pub(crate) mod groups;
 pub mod manifest;
-pub(crate) mod photos;
 mod pieces;
-pub(crate) mod pooled;
-pub(crate) mod sample_kind;
 mod samples;
 
 use std::{
     fmt, io,
-    path::PathBuf,
+    panic::RefUnwindSafe,
+    path::{Path, PathBuf},
     sync::{Arc, OnceLock},
 };
 
@@ -24,23 +20,41 @@ use crate::{
     column::{Column, ColumnRole},
     conventions::{Background, Conventions},
     digits::{CLASSES, Digits, VERSION, pen::SIDE},
+    error::DataError,
+    frame::Frame,
     images::Images,
-    label::{Label, targets::Task},
-    probes::Cues,
-    shape::{Dims, Shape},
+    label::{
+        Label,
+        targets::{Targets, Task},
+    },
+    limits::{memory, threads},
+    picture::enlarged,
+    probes::{Cues, examples},
+    shape::{Dims, SampleKind, Shape},
     source::{PRIVATE, Source, hints::Hints, kind_of, reading::Reading, remark::Remark},
-    split::{division::record::SplitPlan, order::Fingerprint},
+    split::{
+        FileHash, Fingerprint, Sample,
+        division::record::SplitPlan,
+        fingerprint,
+        folds::{Folds, folds},
+    },
     store::{
+        jpeg_rows::{JpegRows, JpegWriter},
         records::{SampleStore, cache_size},
-        rows::LostSampleError,
+        rows::{ArrivingContent, LostSampleError, StoredRows},
         texts::Texts,
     },
+    summary::{counted, describe_set, found_line, listed_names, rounded},
 };
-use features::FileHash;
 use manifest::Manifest;
-use photos::Originals;
-use sample_kind::SampleKind;
+
 pub use samples::Split;
+
+/// Images that are enlarged at a time.
+const BATCH: usize = 32;
+
+/// Labels that the probes examine. Of more, some stand for all.
+const MAX_LABELS: usize = 16;
 
 /// An open data set; clones share its content.
 #[derive(Clone)]
@@ -424,6 +438,359 @@ impl Data {
     pub fn check(&self) -> Result<(), LostSampleError> {
         self.content.splits.iter().try_for_each(Split::check)
     }
+
+    /// A one-line summary of the files that were read and left out; `None` for a generated set.
+    pub fn found(&self) -> Option<String> {
+        (!self.is_drawn()).then(|| self.describe(Some(self.sample_kind())))
+    }
+
+    /// The summary of photos whose size is still open.
+    #[doc(hidden)]
+    pub fn found_without_size(&self) -> String {
+        self.describe(None)
+    }
+
+    /// As in "10 classes", "48 labels" or "the number `price`".
+    #[doc(hidden)]
+    pub fn target_in_words(&self) -> String {
+        let names = self.names();
+        match self.task() {
+            Task::Classification => counted(names.len(), "class"),
+            Task::Multilabel => counted(names.len(), "label"),
+            Task::Regression => format!("the number `{}`", listed_names(names)),
+        }
+    }
+
+    /// Names the number or the labels that do not vary in the training split.
+    pub(crate) fn constant_target_remark(&self) -> Option<Remark> {
+        let targets = self.train_split().targets()?;
+        let names = self.names().iter().enumerate();
+        let constant = names.filter(|(output, _)| targets.is_constant(*output));
+        let constant = Vec::from_iter(constant.map(|(_, name)| name.clone()));
+        if constant.is_empty() {
+            return None;
+        }
+        let found = if self.task() == Task::Regression {
+            let target = self.target_in_words();
+            format!("{target} is the same in all training samples, so the model cannot learn it")
+        } else {
+            let labels = listed_names(&constant);
+            format!(
+                "some labels ({labels}) are on all training samples or on none, \
+                 so the model cannot learn them"
+            )
+        };
+        Some(Remark::Doubt(format!("{found} (add samples that differ)")))
+    }
+
+    fn describe(&self, kind: Option<SampleKind>) -> String {
+        let shape = &self.shape();
+        let target = self.target_in_words();
+        let all = self.content.splits.iter().filter_map(Split::targets);
+        let learnt = match self.task() {
+            Task::Classification => {
+                return describe_set(shape, self.table(), kind, self.names(), self.remarks());
+            }
+            Task::Multilabel => {
+                let labels: u64 = all.map(Targets::label_count).sum();
+                let mean = labels as f64 / self.sample_count().max(1) as f64;
+                format!("{target} (multilabel), {mean:.1} a sample: {}", listed_names(self.names()))
+            }
+            Task::Regression => {
+                let (mut least, mut most) = (f64::INFINITY, f64::NEG_INFINITY);
+                for number in all.flat_map(Targets::numbers) {
+                    least = least.min(number);
+                    most = most.max(number);
+                }
+                let [least, most] = [least, most].map(rounded);
+                format!("{target} (regression), from {least} to {most}")
+            }
+        };
+        found_line(shape, self.table(), kind, &learnt, self.remarks())
+    }
+
+    /// A number for each training sample, then for each test photo, that related samples share. A
+    /// cross-validation should keep those together. Empty unless the files were read here.
+    pub fn groups(&self) -> &[u32] {
+        &self.groups
+    }
+
+    #[doc(hidden)]
+    pub fn with_groups(self, groups: Vec<u32>) -> Self {
+        Self { groups: groups.into(), ..self }
+    }
+
+    /// The folds of a cross-validation on the training split.
+    #[doc(hidden)]
+    pub fn folds(&self, count: usize) -> Folds {
+        let labels = self.train_split().labels();
+        match self.groups.get(..labels.len()) {
+            Some(groups) => folds(labels, groups, count),
+            None => folds(labels, &Vec::from_iter(0..labels.len() as u32), count),
+        }
+    }
+
+    /// Why a cross-validation on [`Data::folds`] may score too high.
+    #[doc(hidden)]
+    pub fn fold_warning(&self) -> Option<&Remark> {
+        self.remarks.iter().find(|remark| matches!(remark, Remark::OneSeries(_)))
+    }
+
+    /// Whether its test samples were held out at random, because its files have no test split.
+    pub fn is_held_out(&self) -> bool {
+        self.remarks.iter().any(|remark| {
+            matches!(remark, Remark::HeldOutImages | Remark::HeldOutRows | Remark::HeldOutSamples)
+        })
+    }
+
+    /// The fingerprints of the training samples. Empty unless image files or a table were read here.
+    #[doc(hidden)]
+    pub fn fingerprints(&self) -> Vec<Fingerprint> {
+        let files =
+            self.files.iter().take(self.train_split().labels().len()).map(|file| fingerprint(file));
+        files.chain(self.row_fingerprints.iter().copied()).collect()
+    }
+
+    pub(crate) fn with_column_roles(self, roles: Vec<ColumnRole>) -> Self {
+        Self { column_roles: roles.into(), ..self }
+    }
+
+    /// The roles of all columns, if a table was read here.
+    #[doc(hidden)]
+    pub fn column_roles(&self) -> &[ColumnRole] {
+        &self.column_roles
+    }
+
+    pub(crate) fn with_test_rows(self, rows: TestRows) -> Self {
+        Self { test_rows: Some(rows.into()), ..self }
+    }
+
+    /// The file and the line of a test sample, if a table was read here.
+    pub fn test_row(&self, sample: usize) -> Option<(&Path, usize)> {
+        let rows = self.test_rows.as_ref()?;
+        Some((&rows.file, *rows.lines.get(sample)?))
+    }
+
+    pub(crate) fn with_row_fingerprints(self, train: Vec<Fingerprint>) -> Self {
+        Self { row_fingerprints: train.into(), ..self }
+    }
+
+    /// Appends the test samples to the training samples, and keeps the test split.
+    #[doc(hidden)]
+    pub fn with_all_for_training(&self) -> Self {
+        let splits = [self.train_split().followed_by(self.test_split()), self.test_split().clone()];
+        Self { content: self.with_splits("part", splits).content, ..self.clone() }
+    }
+
+    /// Moves the test samples to the end of the training samples.
+    pub(crate) fn without_test_split(mut self) -> io::Result<Self> {
+        let count = self.sample_count();
+        memory::require(self.loaded_bytes())?;
+        let splits =
+            [self.train_split().followed_by(self.test_split()), self.test_split().select(0..0)];
+        self.content = self.with_splits(self.kind(), splits).content;
+        // The rows of a test table have no groups yet.
+        let unused = self.groups.iter().max().map_or(0, |last| last + 1);
+        self.groups = self.groups.iter().copied().chain(unused..).take(count).collect();
+        self.test_rows = None;
+        self.conventions.edit(|details| {
+            details.split = Some(details.split.take().unwrap_or_default().with_share(0.0).into());
+        });
+        Ok(self)
+    }
+
+    /// A set of the same form with other samples.
+    fn with_splits(&self, kind: &str, splits: [Split; 2]) -> Self {
+        let shape = self.shape();
+        let manifest = Manifest::of(shape.dims(), self.names(), shape.classes)
+            .with_table(self.table().to_vec())
+            .with_backbone(self.backbone().cloned())
+            .with_photos(self.sample_kind() == SampleKind::Photos);
+        Self::of_manifest(kind, manifest, splits).with_conventions(self.conventions.clone())
+    }
+
+    pub(crate) fn with_originals(self, originals: impl Originals + 'static) -> Self {
+        Self { originals: Some(Arc::new(originals)), ..self }
+    }
+
+    /// Forgets the image files, so that photos are enlarged from the set's own pixels.
+    #[doc(hidden)]
+    pub fn without_originals(self) -> Self {
+        Self { originals: None, unresized: None, ..self }
+    }
+
+    /// Keeps the images from which the photos were resized, for a network that reads another size.
+    #[doc(hidden)]
+    pub fn with_unresized(self, images: Option<Self>) -> Self {
+        Self { unresized: images.map(Arc::new), ..self }
+    }
+
+    #[doc(hidden)]
+    pub fn unresized(&self) -> Option<&Self> {
+        self.unresized.as_deref()
+    }
+
+    /// Whether its photos come from files.
+    #[doc(hidden)]
+    pub fn has_originals(&self) -> bool {
+        self.originals.is_some()
+    }
+
+    /// Whether the file of a sample asks to be rotated or mirrored.
+    #[doc(hidden)]
+    pub fn is_turned(&self, sample: usize) -> bool {
+        self.originals.as_ref().is_some_and(|originals| originals.is_turned(sample))
+    }
+
+    /// The number of all samples. Test samples are numbered after the training samples.
+    pub fn sample_count(&self) -> usize {
+        self.train_split().count() + self.test_split().count()
+    }
+
+    /// The bytes of a sample, numbered as in [`Data::sample_count`].
+    ///
+    /// # Panics
+    /// If there is no such sample.
+    pub fn sample(&self, number: usize) -> Vec<u8> {
+        match number.checked_sub(self.train_split().count()) {
+            Some(tested) => self.test_split().read([tested]).pixels,
+            None => self.train_split().read([number]).pixels,
+        }
+    }
+
+    /// Passes on the photos of these samples, in any order. It ends early at a file that has changed.
+    #[doc(hidden)]
+    pub fn each_photo(
+        &self,
+        samples: &[usize],
+        frame: Frame,
+        threads: usize,
+        each: &mut OnPhoto<'_>,
+    ) -> Result<(), DataError> {
+        if let Some(originals) = &self.originals {
+            return originals.each_photo(samples, frame, each);
+        }
+        for batch in samples.chunks(BATCH) {
+            let photo = |at: usize| enlarged(self.shape().dims(), &self.sample(batch[at]), frame);
+            let photos = threads::map_on(threads, batch.len(), photo, &mut |_| {});
+            if self.check().is_err()
+                || !batch.iter().zip(photos).all(|(sample, photo)| each(*sample, photo))
+            {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces the samples by photos for fine-tuning. Smaller ones are enlarged when they are read.
+    #[doc(hidden)]
+    pub fn with_photos(&self, frame: Frame, photos: &StoredRows) -> Self {
+        self.with_rows(self.photo_outline(frame), photos)
+    }
+
+    /// Replaces the samples by JPEG files, which are decoded when they are read.
+    #[doc(hidden)]
+    pub fn with_jpeg_photos(&self, JpegWriter { files, frame }: &JpegWriter) -> Self {
+        self.with_samples(self.photo_outline(*frame), files, |files, labels| {
+            Split::jpeg(JpegRows::stored(files, frame.side()), labels)
+        })
+    }
+
+    fn photo_outline(&self, frame: Frame) -> Manifest {
+        let dims = Dims { height: frame.side(), columns: frame.side(), channels: 3 };
+        Manifest::of(dims, self.names(), self.shape().classes).with_photos(true)
+    }
+
+    /// The bytes of its photos, if they are kept as JPEG files.
+    #[doc(hidden)]
+    pub fn jpeg_bytes(&self) -> Option<u64> {
+        self.outline()?.jpeg_bytes()
+    }
+
+    /// Whether its photos are stored at less than their size.
+    #[doc(hidden)]
+    pub fn has_compact_photos(&self) -> bool {
+        self.outline().is_some_and(|outline| outline.stored_side().is_some())
+    }
+
+    /// A set that can be trained on while it is downloaded. Waits for its labels; `None` if they are wrong, or never come.
+    #[doc(hidden)]
+    pub fn from_arriving(
+        kind: &str,
+        manifest: Manifest,
+        content: &Arc<dyn ArrivingContent>,
+    ) -> Option<Self> {
+        pieces::arriving(&manifest, content).map(|splits| Self::from_stored(kind, manifest, splits))
+    }
+
+    fn with_rows(&self, outline: Manifest, rows: &StoredRows) -> Self {
+        let shape = outline.shape();
+        let is_compact = rows.width() < shape.values();
+        self.with_samples(outline, rows, |rows, labels| {
+            let stored = Split::stored(rows, labels);
+            if is_compact { stored.enlarged(shape.height) } else { stored }
+        })
+    }
+
+    fn with_samples(
+        &self,
+        outline: Manifest,
+        rows: &StoredRows,
+        to_split: impl Fn(StoredRows, Vec<Label>) -> Split,
+    ) -> Self {
+        let parts = [(0, self.train_split()), (self.train_split().count(), self.test_split())];
+        let splits = parts.map(|(first, split)| {
+            to_split(rows.select(first..first + split.count()), split.labels().to_vec())
+                .with_targets_of(split)
+        });
+        // Generated digits then count as plain arrays.
+        let kind = if self.is_drawn() { "npz" } else { self.kind() };
+        Self::of_manifest(kind, outline, splits).with_origin(self)
+    }
+
+    /// Takes over the cues of the images from which this set was made.
+    #[doc(hidden)]
+    pub fn with_cues_of(self, images: &Self) -> Self {
+        self.content.cues.get_or_init(|| images.cues());
+        self
+    }
+
+    pub(crate) fn find_cues(&self) -> Cues {
+        let mut cues = Cues::default();
+        for labels in self.partitions() {
+            cues = cues.or(self.examine_by(&labels, Cues::of));
+        }
+        cues
+    }
+
+    /// What `probe` finds in some training images of each class.
+    pub(crate) fn examine<T>(&self, probe: impl FnOnce(Dims, &[Vec<&[u8]>]) -> T) -> T {
+        self.examine_by(self.train_split().labels(), probe)
+    }
+
+    fn examine_by<T>(&self, labels: &[Label], probe: impl FnOnce(Dims, &[Vec<&[u8]>]) -> T) -> T {
+        let train = self.train_split();
+        let classes = Vec::from_iter(examples(labels).into_iter().map(|class| train.read(class)));
+        probe(
+            self.shape().dims(),
+            &Vec::from_iter(classes.iter().map(|class| class.rows().collect())),
+        )
+    }
+
+    /// The classes of the training samples. For a number and for each label, those above the mean are one class.
+    fn partitions(&self) -> Vec<Vec<Label>> {
+        let train = self.train_split();
+        let Some(targets) = train.targets() else { return vec![train.labels().to_vec()] };
+        let outputs = self.names().len();
+
+        let mut partitions = Vec::new();
+        for column in (0..outputs).step_by(outputs.div_ceil(MAX_LABELS).max(1)) {
+            let values = Vec::from_iter(targets.column(column));
+            let mean = values.iter().sum::<f64>() / values.len() as f64;
+            partitions.push(values.iter().map(|value| Label::from(*value > mean)).collect());
+        }
+        partitions
+    }
 }
 
 /// One more than the largest label.
@@ -437,10 +804,29 @@ impl fmt::Debug for Data {
     }
 }
 
+/// The groups of the samples of both splits. `groups` has an id for each row.
+pub(crate) fn sample_groups(splits: &[Vec<Sample<'_>>; 2], groups: &[usize]) -> Vec<u32> {
+    splits.iter().flatten().map(|sample| groups[sample.row] as u32).collect()
+}
+
+/// Gets the number of a sample and its photo, and returns whether to go on.
+pub(crate) type OnPhoto<'a> = dyn FnMut(usize, Vec<u8>) -> bool + 'a;
+
+/// The image files of a set.
+pub(crate) trait Originals: Send + Sync + RefUnwindSafe {
+    fn each_photo(
+        &self,
+        samples: &[usize],
+        frame: Frame,
+        each: &mut OnPhoto<'_>,
+    ) -> Result<(), DataError>;
+
+    fn is_turned(&self, sample: usize) -> bool;
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::source::Source;
 
     #[test]
     fn images_are_drawn_when_asked_for_and_shared_by_clones() {

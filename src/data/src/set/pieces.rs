@@ -16,10 +16,9 @@ use crate::{
     },
     limits::{memory, threads},
     store::{
-        arriving::{ArrivingContent, ArrivingRows},
         jpeg_rows::{JpegRows, bounds},
         records::{Place, SampleStore},
-        rows::StoredRows,
+        rows::{ArrivingContent, ArrivingRows, StoredRows},
     },
 };
 

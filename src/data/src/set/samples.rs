@@ -20,12 +20,11 @@ use crate::{
     },
     limits::memory,
     picture::rescaled,
-    split::order::Sample,
+    split::Sample,
     store::{
-        arriving::ArrivingRows,
         jpeg_rows::JpegRows,
         records::cache_size,
-        rows::{LostSampleError, StoredRows},
+        rows::{ArrivingRows, LostSampleError, StoredRows},
     },
 };
 

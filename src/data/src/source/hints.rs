@@ -9,7 +9,7 @@ use crate::{
     key::option_key,
     label::targets::Task,
     picture::tones::Tones,
-    split::{division::record::SplitPlan, order::Fingerprint},
+    split::{Fingerprint, division::record::SplitPlan},
 };
 
 /// Resolves ambiguities in files as an earlier training did. Empty for a new run.

@@ -1,7 +1,6 @@
 //! Where a data set comes from, and the table of file formats.
 
 pub(crate) mod choices;
-mod detect;
 pub(crate) mod hints;
 mod parse;
 pub(crate) mod reading;

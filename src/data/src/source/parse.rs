@@ -5,8 +5,13 @@ use std::{
     str::FromStr,
 };
 
-use super::{FORMATS, MOST_DIGITS, Source, detect::detect};
-use crate::{contents::holds_documents, digits::VERSION, error::DataError, file_type};
+use super::{FORMATS, MOST_DIGITS, Source};
+use crate::{
+    contents::{holds_arrays, holds_documents, holds_table},
+    digits::VERSION,
+    error::DataError,
+    file_type::{self, GZIP, TAR, ZIP, has_ending, of_file},
+};
 
 impl Source {
     /// The generated set with this id; `None` for sets of files and for other generator versions.
@@ -83,7 +88,7 @@ fn bare(given: &str) -> Result<Source, DataError> {
     let path = at_home(given, std::env::home_dir());
     if path.exists() {
         return detect(&path).ok_or_else(|| {
-            let form = file_type::of_file(&path);
+            let form = of_file(&path);
             DataError::Bare { given: given.to_owned(), form, way: form.way.to_owned() }
         });
     }
@@ -112,6 +117,38 @@ fn parse_digits(text: &str, min_test: u32) -> Option<Source> {
         test: size(test, min_test)?,
         seed: seed.parse().ok()?,
     })
+}
+
+const MNIST_FILES: &[&str] = &[
+    "train-images-idx3-ubyte",
+    "train-images.idx3-ubyte",
+    "train-images-idx3-ubyte.gz",
+    "train-images.idx3-ubyte.gz",
+];
+const CIFAR_FILES: &[&str] = &["data_batch_1.bin", "data_batch_1", "cifar-10-batches-bin"];
+
+/// A folder or an archive that no other format claims is assumed to hold images.
+pub(super) fn detect(path: &Path) -> Option<Source> {
+    let contains = |names: &[&str]| names.iter().any(|name| path.join(name).exists());
+    let path = path.to_owned();
+    if contains(MNIST_FILES) {
+        Some(Source::Mnist { dir: path })
+    } else if contains(CIFAR_FILES) {
+        Some(Source::Cifar10 { dir: path })
+    } else if holds_arrays(&path) {
+        Some(Source::Npz { file: path })
+    } else if holds_table(&path) {
+        Some(Source::Csv { path, label: None })
+    } else {
+        (path.is_dir() || is_archive(&path)).then_some(Source::Folder { path })
+    }
+}
+
+fn is_archive(path: &Path) -> bool {
+    let form = of_file(path).is;
+    [TAR, ZIP].contains(&form)
+        || (form == GZIP && has_ending(path, &[".tar.gz", ".tgz"]))
+        || (path.is_file() && has_ending(path, &[".tar"]))
 }
 
 #[cfg(test)]

@@ -2,7 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{neighbours::join_near, order::Sample, thumbnail::Thumbnail, union_find::UnionFind};
+use super::{
+    Sample,
+    thumbnail::{Thumbnail, join_near},
+    union_find::UnionFind,
+};
 use crate::text::{has_word, words};
 
 /// Near copies are this many times nearer to each other than the images of their class usually are.

@@ -85,7 +85,7 @@ pub fn folds(labels: &[Label], groups: &[u32], count: usize) -> Folds {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::digits::random::Stream;
+    use crate::digits::Stream;
 
     #[test]
     fn each_sample_is_held_out_once_and_never_beside_its_group() {

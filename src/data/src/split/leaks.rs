@@ -8,7 +8,7 @@ use std::{
 };
 
 use super::{
-    order::Sample,
+    Sample,
     thumbnail::{Thumbnail, UNRELATED},
 };
 use crate::{

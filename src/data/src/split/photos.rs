@@ -3,20 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
+    Sample,
     copies::{Class, Needs, Search},
     division::{
         Splitter,
-        identity::{Identities, Identity, Scheme},
-        seen::Capacity,
+        seen::{Capacity, Identities, Identity, Scheme},
     },
-    order::{Sample, fingerprint},
+    fingerprint,
     subjects::{self, ListColumn},
     thumbnail::Thumbnail,
     union_find::UnionFind,
 };
 use crate::{
-    set::features::FileHash,
     source::{choices::GroupBy, hints::Hints, reading::Reading, remark::Remark},
+    split::FileHash,
     summary::{counted, listed_names},
 };
 

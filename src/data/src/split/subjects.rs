@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use super::order::Sample;
+use super::Sample;
 use crate::{
     source::{choices::GroupBy, hints::Hints, remark::Remark},
     summary::counted,

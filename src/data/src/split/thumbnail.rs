@@ -1,6 +1,7 @@
-//! Small grey versions of images, which are alike if the images show the same view.
+//! Small grey versions of images, which are alike if the images show the same view, and a search for near ones.
 
-use crate::shape::Dims;
+use super::union_find::UnionFind;
+use crate::{limits::threads, shape::Dims};
 
 const SIDE: usize = 12;
 
@@ -69,4 +70,150 @@ fn dot(one: &[i16], other: &[i16]) -> i32 {
 fn normalised(centred: impl Iterator<Item = i64> + Clone) -> Vec<i16> {
     let length = centred.clone().map(|value| value * value).sum::<i64>().isqrt().max(1);
     centred.map(|value| (value * i64::from(LENGTH) / length) as i16).collect()
+}
+
+const WORDS: usize = 4;
+const BITS: usize = WORDS * u64::BITS as usize;
+
+/// The orders, and the later sketches that each is compared with in one.
+const ORDERS: usize = 32;
+const REACH: usize = 6;
+
+/// The least similar copies differ in about 37 bits, and unrelated images in half of all.
+const MAX_DIFFERENT_BITS: u32 = 64;
+
+/// Thumbnails that a thread sketches at a time.
+const BATCH: usize = 256;
+
+#[derive(Clone, Copy)]
+struct Sketch {
+    bits: [u64; WORDS],
+    image: u32,
+    sort_key: u32,
+}
+
+impl Sketch {
+    /// Four of its bytes. No two orders have more than one in common.
+    fn key_in(&self, order: usize) -> u32 {
+        let byte = |at: usize| self.bits[at / 8 % WORDS].to_le_bytes()[at % 8];
+        u32::from_be_bytes([0, 1, 3, 7].map(|offset| byte(order + offset)))
+    }
+
+    fn resembles(&self, other: &Self) -> bool {
+        self.bits.iter().zip(other.bits).map(|(a, b)| (a ^ b).count_ones()).sum::<u32>()
+            <= MAX_DIFFERENT_BITS
+    }
+}
+
+/// A random rotation, by random signs and Hadamard transforms (Andoni et al. 2015). It is much faster than a matrix.
+fn projected(values: &[i16], signs: &[i32]) -> [i32; BITS] {
+    let (second, first) = signs.split_at(BITS);
+    let mut all = [0; BITS];
+    for (at, (value, sign)) in values.iter().zip(first).enumerate() {
+        all[at % BITS] += i32::from(*value) * sign;
+    }
+    hadamard(&mut all);
+    for (value, sign) in all.iter_mut().zip(second) {
+        *value *= sign;
+    }
+    hadamard(&mut all);
+    all
+}
+
+fn hadamard(values: &mut [i32; BITS]) {
+    for _ in 0..BITS.ilog2() {
+        let before = *values;
+        let (sums, differences) = values.split_at_mut(BITS / 2);
+        let (pairs, _) = before.as_chunks();
+        for (([a, b], sum), difference) in pairs.iter().zip(sums).zip(differences) {
+            *sum = a + b;
+            *difference = a - b;
+        }
+    }
+}
+
+/// The hyperplanes pass through the mean, so that they also divide images which are all alike.
+fn sketches(thumbnails: &[Thumbnail]) -> Vec<Sketch> {
+    let mut sums = Vec::new();
+    for upright in thumbnails.iter().filter_map(|thumbnail| thumbnail.views().next()) {
+        sums.resize(upright.len(), 0);
+        for (sum, value) in sums.iter_mut().zip(upright) {
+            *sum += i64::from(*value);
+        }
+    }
+    let mean = Vec::from_iter(sums.iter().map(|sum| (sum / thumbnails.len() as i64) as i16));
+    let mut random = vec![0; BITS + mean.len()];
+    blake3::Hasher::new().finalize_xof().fill(&mut random);
+    let signs = Vec::from_iter(random.iter().map(|byte| i32::from(byte & 2) - 1));
+    let offsets = projected(&mean, &signs);
+    let sketch = |image: usize, view: &[i16]| {
+        let mut bits = [0; WORDS];
+        for (at, (height, offset)) in projected(view, &signs).iter().zip(&offsets).enumerate() {
+            bits[at / 64] |= u64::from(height > offset) << (at % 64);
+        }
+        Sketch { bits, image: image as u32, sort_key: 0 }
+    };
+    let of_batch = |batch: usize| {
+        let images = (batch * BATCH..thumbnails.len()).take(BATCH);
+        Vec::from_iter(
+            images.flat_map(|image| thumbnails[image].views().map(move |view| sketch(image, view))),
+        )
+    };
+    threads::map(thumbnails.len().div_ceil(BATCH), thumbnails.len() * BITS, of_batch, &mut |_| {})
+        .concat()
+}
+
+/// Finds near thumbnails among many, by locality-sensitive hashing (Charikar 2002).
+/// A sketch says on which side of random hyperplanes a thumbnail lies. The sketches are sorted by many choices of their
+/// bits, and near ones become neighbours in some of these orders.
+///
+/// Joins nearly all pairs whose distance is below `near`, and no others.
+pub(super) fn join_near(thumbnails: &[Thumbnail], near: u64, sets: &mut UnionFind) {
+    let mut sketches = sketches(thumbnails);
+    for order in 0..ORDERS {
+        for sketch in &mut sketches {
+            sketch.sort_key = sketch.key_in(order);
+        }
+        // A stable sort gives the same order with every compiler.
+        sketches.sort_by_key(|sketch| sketch.sort_key);
+        for (at, one) in sketches.iter().enumerate() {
+            for other in sketches[at + 1..].iter().take(REACH).filter(|other| one.resembles(other))
+            {
+                let [one, other] = [one, other].map(|sketch| sketch.image as usize);
+                if sets.root(one) != sets.root(other)
+                    && thumbnails[one].distance(&thumbnails[other]) < near
+                {
+                    sets.join(one, other);
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::digits::Stream;
+
+    #[test]
+    fn noisy_and_mirrored_copies_are_found_among_thousands() {
+        const PAIRS: usize = 5000;
+        let mut random = Stream::new(7, 0, 0);
+        let originals =
+            Vec::from_iter((0..PAIRS).map(|_| [(); 144].map(|()| random.below(200) as u8)));
+        let copies = originals.iter().enumerate().map(|(at, original)| {
+            let mut copy = original.map(|level| level + random.below(56) as u8);
+            copy.chunks_mut(12).filter(|_| at % 2 == 0).for_each(<[u8]>::reverse);
+            copy
+        });
+        let thumbnail = |pixels: [u8; 144]| {
+            Thumbnail::of(&GreyGrid::of(Dims::new(12, 12, 1).unwrap(), &pixels))
+        };
+        let all = Vec::from_iter(originals.iter().copied().chain(copies).map(thumbnail));
+        let mut sets = UnionFind::new(all.len());
+        join_near(&all, UNRELATED / 10, &mut sets);
+        let roots = sets.roots();
+        assert_eq!(roots[..PAIRS], roots[PAIRS..]);
+        assert_eq!(std::collections::BTreeSet::from_iter(roots).len(), PAIRS);
+    }
 }

@@ -1,8 +1,6 @@
 //! The sample store. Pixels, features and encoded rows lie on disk, and memory is a bounded cache of them.
 
-pub(crate) mod arriving;
 pub(crate) mod journal;
-pub(crate) mod jpeg_photo;
 pub(crate) mod jpeg_rows;
 pub(crate) mod records;
 pub(crate) mod rows;

@@ -11,19 +11,14 @@ use std::{
 use super::{listing::OnListed, walk::all_files};
 use crate::{
     compat::Behaviour,
-    contents::{
-        endings::{ending, is_photo},
-        medium::Medium,
-        names::missing_shards,
-    },
+    contents::names::{Medium, ending, is_photo, missing_shards},
     error::{DataError, start_of, unreadable},
     formats::{
         parquet::{ParquetFile, is_parquet_file, refusal},
         spreadsheet::Spreadsheet,
         tree::{
             FileTree, OnFile,
-            archive::Archive,
-            archive_index::{Index, Node},
+            archive::{Archive, Index, Node},
             directory::PREVIEW_PHOTOS,
         },
     },

@@ -5,10 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    contents::{
-        endings::{ending, unsupported_image},
-        medium::Medium,
-    },
+    contents::names::{Medium, ending, unsupported_image},
     file_type::HEIC,
     summary::{counted, listed},
     text::{shown_bytes, thousands},

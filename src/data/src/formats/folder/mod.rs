@@ -4,7 +4,6 @@
 mod decode;
 pub(crate) mod embedded;
 pub(crate) mod file_names;
-mod image_list;
 mod labels;
 mod layout;
 pub(crate) mod listing;
@@ -16,15 +15,15 @@ use std::{
     time::UNIX_EPOCH,
 };
 
+use super::{
+    parquet::{ParquetFile, is_parquet_file},
+    tree::{Address, FileTree},
+};
 use crate::{
     compat::Behaviour,
-    contents::medium::Medium,
+    contents::names::Medium,
     error::DataError,
     file_type,
-    formats::{
-        parquet::is_parquet_file,
-        tree::{Address, FileTree},
-    },
     key::list_key,
     picture::ImageFlaw,
     set::Data,
@@ -37,13 +36,14 @@ use crate::{
     store::workspace::Workspace,
     text::path_from_bytes,
 };
+use embedded::Shards;
+use listing::{Inventory, ListedFile, OnImage, OnListed};
+
 pub use decode::{files::file_state, holds_any_file};
-pub use image_list::ImageList;
 pub(crate) use labels::inventory;
-use listing::{Inventory, OnImage};
 
 fn open_tree(path: &Path, hints: &Hints) -> Result<FileTree, DataError> {
-    match embedded::Shards::find(path) {
+    match Shards::find(path) {
         Some(shards) => shards.into_tree(hints),
         None => FileTree::open(path, Medium::Images, hints),
     }
@@ -194,6 +194,60 @@ fn open(
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
     read(path, reading, hints, &Workspace::default(), watch)
+}
+
+/// All images of a folder, an archive or a Parquet file, whatever their labels.
+///
+/// They are listed once, and can be read several times.
+#[expect(missing_debug_implementations, reason = "an archive holds a closure")]
+pub struct ImageList {
+    shards: Option<Shards>,
+    /// `None` for a Parquet file.
+    tree: Option<FileTree>,
+    images: Vec<ListedFile>,
+    remark: Option<String>,
+}
+
+impl ImageList {
+    /// Fails if `path` cannot be listed.
+    pub fn open(path: &Path) -> Result<Self, DataError> {
+        let shards = Shards::find(path);
+        if shards.is_some() && !path.is_dir() {
+            return Ok(Self { shards, tree: None, images: Vec::new(), remark: None });
+        }
+        let tree = FileTree::open(path, Medium::Images, &Hints::default())?;
+        // With the masks, which some runs have among their samples.
+        let behaviour = Behaviour { skips_variants: false, ..Behaviour::default() };
+        let (images, mut left) = walk::all_files(&tree, behaviour)?;
+        left.forget_containers(shards.iter().flat_map(Shards::paths).count());
+        Ok(Self { shards, tree: Some(tree), images, remark: left.remark() })
+    }
+
+    /// The number of images. A damaged Parquet file counts as one.
+    pub fn count(&self) -> usize {
+        let shards = self.shards.iter().flat_map(Shards::paths);
+        let rows = shards.map(|path| ParquetFile::open(path).map_or(1, |file| file.rows()));
+        rows.fold(self.images.len(), usize::saturating_add)
+    }
+
+    /// A remark on the other files.
+    pub fn remark(&self) -> Option<String> {
+        self.remark.clone()
+    }
+
+    /// Passes on the images, always in the same order. Fails if an archive is damaged.
+    pub fn read(&self, each: &mut OnListed<'_>) -> Result<(), DataError> {
+        if let Some(shards) = &self.shards
+            && !shards.visit(each)
+        {
+            return Ok(());
+        }
+        let Some(tree) = &self.tree else { return Ok(()) };
+        let locations = Vec::from_iter(self.images.iter().map(|image| &image.location));
+        tree.read(&locations, &mut |at, bytes| {
+            each(tree.path().join(path_from_bytes(&self.images[at].name)), bytes)
+        })
+    }
 }
 
 #[cfg(test)]

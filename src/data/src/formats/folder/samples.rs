@@ -22,16 +22,16 @@ use crate::{
     },
     limits::memory,
     picture::tones::Tones,
-    set::{Data, Split, groups},
+    set::{self, Data, Split},
     source::{
         hints::Hints,
         reading::{Reading, Watch},
         remark::{Remark, others},
     },
     split::{
-        self,
+        self, Sample,
         division::{Splitter, record::SplitRecord},
-        order::{Sample, interleave},
+        interleave,
         photos::{MAX_PAIRS, Photos, in_two_classes},
     },
     store::{rows::StoredRows, workspace::Workspace},
@@ -201,7 +201,7 @@ pub(super) fn load(
         remarks.extend(split::image_leak_warning(&splits, photos.thumbnail, hints));
     }
     let rows: Vec<usize> = splits.iter().flatten().map(|sample| sample.row).collect();
-    let groups = groups::sample_groups(&splits, &groups);
+    let groups = set::sample_groups(&splits, &groups);
     let pixels = StoredRows::from_places(
         Arc::clone(workspace.previews.records()),
         findings.places(),

@@ -11,11 +11,7 @@ use super::{
 };
 use crate::{
     compat::Behaviour,
-    contents::{
-        endings::{is_basic_image, is_heic},
-        medium::Medium,
-        names::{UNSURE_FOLDER, is_ignored},
-    },
+    contents::names::{Medium, UNSURE_FOLDER, is_basic_image, is_heic, is_ignored},
     error::DataError,
     formats::tree::{Address, Entry, FileTree, Kind},
     label::MAX_CLASSES,

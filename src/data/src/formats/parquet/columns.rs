@@ -6,8 +6,7 @@ use serde_json::Value;
 
 use super::{
     cursor::{self, Cursor},
-    footer::{Footer, Group},
-    schema::{Field, Leaf},
+    footer::{Field, Footer, Group, Leaf},
     source::Pass,
     spelling::Kind,
 };

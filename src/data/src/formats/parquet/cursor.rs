@@ -1,20 +1,25 @@
 //! Steps through the rows of one column chunk, which is decoded in batches.
 
-use std::io;
-use std::ops::Range;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::{
+    io,
+    ops::Range,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+};
 
 use parquet::basic::Type;
 use parquet::column::reader::ColumnReaderImpl;
 use parquet::data_type::{self, AsBytes, DataType};
 use parquet::errors::ParquetError;
 
-use super::footer::Group;
-use super::pages::Pages;
-use super::schema::Leaf;
-use super::source::{Pass, at_most, damaged, ensure, guarded};
-use super::spelling::{Kind, Spell};
+use super::{
+    footer::{Group, Leaf},
+    pages::Pages,
+    source::{Pass, at_most, damaged, ensure, guarded},
+    spelling::{Kind, Spell},
+};
 
 /// Rows of a batch of lists, each of which may be long.
 const MAX_LIST_BATCH: usize = 16;

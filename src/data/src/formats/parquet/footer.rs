@@ -1,16 +1,19 @@
 //! The footer of a Parquet file: its columns, and where their pages lie.
 
-use std::io;
+use std::{io, sync::Arc};
 
+use parquet::{
+    basic::Type,
+    schema::types::{self, ColumnDescPtr, ColumnDescriptor},
+};
 use serde_json::Value;
 
 use super::{
-    codec::Codec,
-    schema::{self, Field},
-    source::{Source, at_most, ensure, invalid},
+    source::{Codec, Source, at_most, damaged, ensure, invalid},
+    spelling::Kind,
     thrift::Fields,
 };
-use crate::limits::MAX_SET_SAMPLES;
+use crate::limits::{MAX_PIXELS, MAX_SET_SAMPLES};
 
 pub(super) const MAGIC: &[u8] = b"PAR1";
 pub(super) const ENCRYPTED_MAGIC: &[u8] = b"PARE";
@@ -67,7 +70,7 @@ pub(super) fn read(source: &Source) -> io::Result<Footer> {
     if footer.has(8) {
         return Err(encrypted());
     }
-    let fields = schema::read_schema(&mut footer.children(2))?;
+    let fields = read_schema(&mut footer.children(2))?;
     let leaves: usize = fields.iter().map(|field| field.leaves.len()).sum();
     let mut groups = Vec::new();
     let mut total = 0_usize;
@@ -109,4 +112,167 @@ fn chunk(chunk: Fields) -> io::Result<Chunk> {
     let dictionary = about.size(11).ok().filter(|start| (1..data).contains(start));
     let start = dictionary.unwrap_or(data) as u64;
     Ok(Chunk { start, values: about.size(5)?, codec: Codec::new(about.size(4)?)? })
+}
+
+/// The widest sample, with room for labels and ids.
+const MAX_COLUMNS: usize = MAX_PIXELS + 1024;
+
+/// Groups within each other.
+const MAX_NESTING: usize = 64;
+
+/// Bytes of a decimal, and its digits after the point: those of Arrow's widest.
+const MAX_DECIMAL_BYTES: usize = 32;
+const MAX_SCALE: i64 = 76;
+
+const REQUIRED: usize = 0;
+const REPEATED: usize = 2;
+
+/// By their numbers, each with the least bytes of a value.
+const TYPES: [(Type, usize); 8] = [
+    (Type::BOOLEAN, 0),
+    (Type::INT32, 4),
+    (Type::INT64, 8),
+    (Type::INT96, 12),
+    (Type::FLOAT, 4),
+    (Type::DOUBLE, 8),
+    (Type::BYTE_ARRAY, 4),
+    (Type::FIXED_LEN_BYTE_ARRAY, 0),
+];
+
+/// A column as it is stored.
+#[derive(Clone, Debug)]
+pub(super) struct Leaf {
+    /// Its place among the chunks of a row group.
+    pub(super) index: usize,
+    pub(super) descriptor: ColumnDescPtr,
+    pub(super) width: usize,
+    pub(super) kind: Kind,
+    /// The groups around it.
+    pub(super) depth: usize,
+}
+
+impl Leaf {
+    pub(super) fn is_list(&self) -> bool {
+        self.descriptor.max_rep_level() > 0
+    }
+}
+
+/// A column as the user sees it.
+pub(super) struct Field {
+    pub(super) name: String,
+    pub(super) is_marked_list: bool,
+    pub(super) leaves: Vec<Leaf>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Levels {
+    depth: usize,
+    definition: i16,
+    repetition: i16,
+}
+
+pub(super) fn read_schema(elements: &mut dyn Iterator<Item = Fields>) -> io::Result<Vec<Field>> {
+    let count = elements.next().ok_or_else(damaged)?.size(5)?;
+    at_most(count, MAX_COLUMNS, "columns", "write fewer")?;
+    let mut fields = Vec::new();
+    let mut first = 0;
+    for _ in 0..count {
+        let element = elements.next().ok_or_else(damaged)?;
+        let mut leaves = Vec::new();
+        descend(&element, elements, Levels::default(), first, &mut leaves)?;
+        first += leaves.len();
+        let name = String::from_utf8_lossy(element.bytes(4)).into_owned();
+        let is_marked_list = element.number(6) == Some(3) || element.child(10).has(3);
+        fields.push(Field { name, is_marked_list, leaves });
+    }
+    Ok(fields)
+}
+
+fn descend(
+    element: &Fields,
+    elements: &mut dyn Iterator<Item = Fields>,
+    mut levels: Levels,
+    first: usize,
+    leaves: &mut Vec<Leaf>,
+) -> io::Result<()> {
+    let repetition = element.size(3)?;
+    levels.definition += i16::from(repetition != REQUIRED);
+    levels.repetition += i16::from(repetition == REPEATED);
+    let children = element.size(5).unwrap_or(0);
+    if children == 0 && element.has(1) {
+        let index = first + leaves.len();
+        at_most(index + 1, MAX_COLUMNS, "or more columns", "write fewer")?;
+        leaves.push(leaf(element, levels, index)?);
+    }
+    levels.depth += 1;
+    at_most(levels.depth, MAX_NESTING, "or more levels of nested columns", "flatten them")?;
+    for _ in 0..children {
+        descend(&elements.next().ok_or_else(damaged)?, elements, levels, first, leaves)?;
+    }
+    Ok(())
+}
+
+fn leaf(element: &Fields, levels: Levels, index: usize) -> io::Result<Leaf> {
+    let &(physical, mut width) = TYPES.get(element.size(1)?).ok_or_else(damaged)?;
+    if physical == Type::FIXED_LEN_BYTE_ARRAY {
+        width = element.size(2)?;
+        ensure(width > 0)?;
+    }
+    let name = String::from_utf8_lossy(element.bytes(4));
+    let length = width.try_into().map_err(|_| damaged())?;
+    let stored = types::Type::primitive_type_builder(&name, physical).with_length(length).build();
+    let stored = Arc::new(stored.map_err(|_| damaged())?);
+    let descriptor = ColumnDescriptor::new(stored, levels.definition, levels.repetition, "".into());
+    let kind = kind(element, physical, width);
+    Ok(Leaf { index, descriptor: Arc::new(descriptor), width, kind, depth: levels.depth })
+}
+
+/// By the logical type, or else by the converted type of older writers.
+fn kind(element: &Fields, physical: Type, width: usize) -> Kind {
+    let logical = element.child(10);
+    let converted = element.number(6);
+    if logical.has(5) || converted == Some(5) {
+        return match logical.child(5).number(1).or(element.number(7)).unwrap_or(0) {
+            scale @ 0..=MAX_SCALE if width <= MAX_DECIMAL_BYTES => Kind::Decimal(scale as usize),
+            _ => Kind::Other,
+        };
+    }
+    match physical {
+        Type::BOOLEAN => Kind::Boolean,
+        Type::FLOAT | Type::DOUBLE => Kind::Float,
+        Type::INT96 => Kind::Timestamp { unit: 1, is_utc: false },
+        Type::INT32 | Type::INT64 => integer_kind(&logical, converted),
+        // Strings, enumerations and JSON.
+        _ if [1, 4, 12].iter().any(|&id| logical.has(id)) => Kind::Text,
+        _ if matches!(converted, Some(0 | 4 | 19)) => Kind::Text,
+        _ if logical.has(14) && width == 16 => Kind::Uuid,
+        _ if logical.has(15) && width == 2 => Kind::Float,
+        _ if element.has(10) || converted.is_some() => Kind::Other,
+        Type::BYTE_ARRAY | Type::FIXED_LEN_BYTE_ARRAY => Kind::Bytes,
+    }
+}
+
+fn integer_kind(logical: &Fields, converted: Option<i64>) -> Kind {
+    const MILLIS: i64 = 1_000_000;
+    const MICROS: i64 = 1_000;
+    let unit = |id| match logical.child(id).child(2) {
+        unit if unit.has(1) => MILLIS,
+        unit if unit.has(2) => MICROS,
+        _ => 1,
+    };
+    let is_utc = logical.child(8).number(1) == Some(1);
+    match converted {
+        _ if logical.has(6) => Kind::Date,
+        _ if logical.has(7) => Kind::Time { unit: unit(7) },
+        _ if logical.has(8) => Kind::Timestamp { unit: unit(8), is_utc },
+        _ if logical.child(10).number(2) == Some(0) => Kind::Unsigned,
+        _ if logical.has(11) => Kind::Null,
+        Some(6) => Kind::Date,
+        Some(7) => Kind::Time { unit: MILLIS },
+        Some(8) => Kind::Time { unit: MICROS },
+        Some(9) => Kind::Timestamp { unit: MILLIS, is_utc },
+        Some(10) => Kind::Timestamp { unit: MICROS, is_utc },
+        Some(11..=14) => Kind::Unsigned,
+        _ => Kind::Signed,
+    }
 }

@@ -1,11 +1,9 @@
 //! Parquet files, read as rows of text cells and as embedded photos.
 
-mod codec;
 mod columns;
 mod cursor;
 mod footer;
 mod pages;
-mod schema;
 mod source;
 mod spelling;
 #[cfg(test)]
@@ -16,8 +14,7 @@ use std::{fs::File, io, path::Path, sync::Arc};
 
 use self::{
     columns::Columns,
-    footer::{ENCRYPTED_MAGIC, Group, MAGIC},
-    schema::Leaf,
+    footer::{ENCRYPTED_MAGIC, Group, Leaf, MAGIC},
     source::{Pass, Source, at_most, ensure},
     spelling::Kind,
 };

@@ -15,10 +15,8 @@ use parquet::data_type::ByteArray;
 use parquet::errors::ParquetError;
 
 use super::{
-    codec::Codec,
-    footer::Chunk,
-    schema::Leaf,
-    source::{Pass, at_most, damaged, ensure, invalid},
+    footer::{Chunk, Leaf},
+    source::{Codec, Pass, at_most, damaged, ensure, invalid},
     thrift::{Fields, signed, take, unsigned},
 };
 use crate::limits::memory;

@@ -8,8 +8,9 @@ use crate::{
     error::DataError,
     source::{choices::SplitRule, hints::Hints, reading::Reading, remark::Remark},
     split::{
+        Fingerprint, Sample,
         division::{Division, Splitter, record::SplitRecord, seen::Capacity, similar_texts},
-        order::{Fingerprint, Sample, fingerprint, interleave},
+        fingerprint, interleave,
     },
 };
 

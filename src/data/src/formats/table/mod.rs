@@ -3,7 +3,6 @@
 //! Rule: samples are ordered by their hashes, so that row order and separator do not change the set. Scales
 //! and categories come from the training split only.
 
-mod classes;
 mod dialect;
 mod division;
 mod encoder;
@@ -40,27 +39,24 @@ use crate::{
         reading::{Reading, Watch},
         remark::{Remark, others},
     },
-    split::{
-        self,
-        order::{Fingerprint, Sample},
-    },
+    split::{self, Fingerprint, Sample},
     store::{texts::Texts, workspace::Workspace},
     summary::{counted, listed_names},
     text::thousands,
 };
-use classes::{Classes, Refusal};
 use dialect::parsed::{FITTED, NUMBERS_READ, WHOLE};
 use division::DividedRows;
 use encoder::Encoder;
+use encoder::Flaws;
 pub use files::documents::documents_as_csv;
 use files::{Tables, tables};
 use identifiers::{Grouping, is_identifier};
-use inputs::flaws::Flaws;
 pub use prediction::{PredictionBlock, PredictionInput, PredictionRecord};
 use readers::long_file::Threshold;
 pub(crate) use readers::table_file::TableFile;
 use rows::{LabelledRows, Unused};
 pub(crate) use sheet::Sheet;
+use targets::{Classes, Refusal};
 use targets::{Learnt, TargetColumns};
 
 /// The memory that recording the split takes for a row.
@@ -346,7 +342,7 @@ impl Job<'_> {
             remarks.extend(inputs::target_leakage::remark(first, &inputs, train, hints));
             remarks.extend(others(inputs::spelling::record(sheet, &inputs, hints, &mut details)));
         } else if hints.has_inherited_inputs {
-            remarks.extend(inputs::ignored::ignored_by_model(
+            remarks.extend(inputs::roles::ignored_by_model(
                 first,
                 grouping.column,
                 train,

@@ -12,8 +12,9 @@ use crate::{
     limits::threads,
     source::hints::Hints,
     split::{
-        division::identity::{Identities, Identity, Scheme},
-        order::{Fingerprint, fingerprint},
+        Fingerprint,
+        division::seen::{Identities, Identity, Scheme},
+        fingerprint,
     },
 };
 

@@ -9,10 +9,9 @@ use std::{
 };
 
 use super::{
-    classes::Classes,
     dialect::account::{LeftOut, Reason, Selection},
     sheet::Sheet,
-    targets::TargetColumns,
+    targets::{Classes, TargetColumns},
 };
 use crate::{
     error::DataError,
@@ -23,7 +22,7 @@ use crate::{
     },
     limits::threads,
     source::hints::Hints,
-    split::{division::similar_texts::Sketch, order::Sample},
+    split::{Sample, division::similar_texts::Sketch},
     summary::counted,
 };
 

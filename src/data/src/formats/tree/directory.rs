@@ -7,9 +7,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::entry::{Address, Entry, Kind};
+use super::{Address, Entry, Kind};
 use crate::{
-    contents::endings::is_photo,
+    contents::names::is_photo,
     error::{DataError, unreadable},
     formats::input::read_file,
     limits::{MAX_FILE, MAX_IMAGES, memory},

@@ -1,9 +1,7 @@
 //! The files of a folder, a zip or a tar behind one interface, so that all three give the same set.
 
 pub(crate) mod archive;
-pub(crate) mod archive_index;
 pub(crate) mod directory;
-mod entry;
 pub(crate) mod tar_file;
 pub(crate) mod zip_file;
 
@@ -13,16 +11,14 @@ use std::{
 };
 
 use crate::{
-    contents::medium::Medium,
+    contents::names::Medium,
     error::{DataError, expect_type},
     file_type,
     picture::ImageFlaw,
     source::{hints::Hints, remark::Remark},
 };
-use archive::Archive;
-use archive_index::Index;
+use archive::{Archive, Index};
 use directory::{Directory, PREVIEW_PHOTOS, read_image};
-pub(crate) use entry::{Address, Entry, Kind, OnFile};
 
 pub(crate) struct FileTree {
     /// As it was named.
@@ -153,3 +149,48 @@ impl FileTree {
         DataError::Layout { set: self.path.clone(), reason }
     }
 }
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Folder,
+    File,
+    /// A link that leads nowhere.
+    Dangling,
+    /// A link in an archive that does not point directly at a file in it.
+    UnfollowedLink,
+    /// A device, a pipe, a socket.
+    Other,
+}
+
+/// An entry of a folder or an archive.
+#[derive(Clone, Debug)]
+pub(crate) struct Entry {
+    pub(crate) name: Vec<u8>,
+    pub(crate) location: Address,
+    pub(crate) kind: Kind,
+}
+
+/// Where a file or a folder is, after following links.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Address {
+    Path(PathBuf),
+    /// Its position among the entries of an archive.
+    Entry(usize),
+}
+
+impl Address {
+    pub(crate) fn position(&self) -> Option<usize> {
+        match self {
+            Self::Entry(position) => Some(*position),
+            Self::Path(_) => None,
+        }
+    }
+
+    /// Whether this is `folder` or one of its ancestors.
+    pub(crate) fn contains(&self, folder: &Self) -> bool {
+        matches!((self, folder), (Self::Path(outer), Self::Path(inner)) if inner.starts_with(outer))
+    }
+}
+
+/// Receives a file's index and its bytes, unless it is too large. Returns whether to continue.
+pub(crate) type OnFile<'a> = dyn FnMut(usize, Result<&[u8], ImageFlaw>) -> bool + 'a;

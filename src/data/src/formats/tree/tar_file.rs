@@ -8,12 +8,11 @@ use std::{
 };
 
 use super::{
-    archive::Archive,
-    archive_index::{Index, MAX_PATH, Node},
-    entry::OnFile,
+    OnFile,
+    archive::{Archive, Index, MAX_PATH, Node},
 };
 use crate::{
-    contents::{endings::is_photo, names::is_ignored},
+    contents::names::{is_ignored, is_photo},
     error::{DataError, unreadable},
     formats::gunzip::{MaybeGzip, TRAILING_BYTES},
     limits::{self, MAX_FILE},

@@ -9,9 +9,8 @@ use std::{
 use zip::result::ZipError;
 
 use super::{
-    archive::Archive,
-    archive_index::{Index, MAX_PATH, Node},
-    entry::OnFile,
+    OnFile,
+    archive::{Archive, Index, MAX_PATH, Node},
 };
 use crate::{
     compat::Behaviour,

@@ -7,7 +7,6 @@
 
 pub(super) mod code_page;
 mod directory;
-mod end_record;
 mod patched;
 
 use std::{
@@ -18,7 +17,7 @@ use std::{
 use zip::ZipArchive;
 
 use crate::limits::{self, MAX_SAMPLES};
-use end_record::EndRecord;
+use directory::EndRecord;
 use patched::Patched;
 
 /// Files and folders.
@@ -39,7 +38,7 @@ pub(crate) fn open<R: Read + Seek>(file: R) -> io::Result<Archive<R>> {
         let is_short = found.count > end.count || (found.count == end.count && end.wraps() > 0);
         if is_short && found.end == end.start + end.size {
             let mut tail = directory::corrected(&mut input, &end, found.count)?;
-            end_record::append_zip64(&mut tail, end.start, found.count);
+            directory::append_zip64(&mut tail, end.start, found.count);
             input.replace_from(end.start, tail);
         }
     }

@@ -2,10 +2,7 @@
 //!
 //! Rule: only the image's own properties turn it. Its Exif orientation repeats them, and is not read.
 
-mod colours;
 mod items;
-mod reader;
-mod sequence;
 mod tile;
 
 use std::ops::Range;
@@ -14,12 +11,11 @@ use image::metadata::Orientation::{FlipHorizontal, FlipVertical, Rotate90, Rotat
 
 use super::{
     exif,
-    flaw::ImageFlaw,
-    raster::{Raster, Target, damaged},
+    raster::{ImageFlaw, Raster, Target, damaged},
 };
 use crate::shape::Dims;
+use items::Reader;
 use items::{Item, Items};
-use reader::Reader;
 use tile::{Allowance, Tile};
 
 /// Crops, turns and mirrorings of an image. Each copies it, and a photo has at most one of each.

@@ -5,15 +5,10 @@
 
 use rust_h265::{DecodeError, DecodeLimits, Decoder, Frame, NalUnit, NalUnitType, PixelData};
 
-use super::{
-    colours::{Coding, ToRgb},
-    items::Item,
-    reader::Reader,
-    sequence::Sequence,
-};
+use super::items::{Item, Reader};
 use crate::{
     limits::{MAX_AREA, MAX_FILE, memory},
-    picture::{flaw::ImageFlaw, raster::damaged},
+    picture::raster::{ImageFlaw, damaged},
 };
 
 /// Slices, parameter sets and notes of a picture. The standard allows 600 slices.
@@ -173,4 +168,181 @@ fn frame(units: &[NalUnit<'_>], sequence: Sequence) -> Result<Frame, ImageFlaw> 
         }
     }
     decoder.flush().ok_or_else(|| damaged("a tile is empty"))
+}
+
+/// Binary places of the factors.
+const PLACES: u32 = 20;
+
+/// The sum of the weights of red, green and blue in luma.
+const WHOLE: i64 = 10_000;
+
+/// How colours are coded, in the numbers of ITU-T H.273.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Coding {
+    pub(super) matrix: usize,
+    pub(super) is_full_range: bool,
+}
+
+impl Coding {
+    pub(super) const UNSPECIFIED: Self = Self { matrix: 2, is_full_range: false };
+
+    /// `None` if the property holds a profile instead.
+    pub(super) fn of_property(mut property: Reader<'_>) -> Option<Self> {
+        property.kind().filter(|kind| kind == b"nclx")?;
+        let _primaries_and_transfer = property.number(32)?;
+        Some(Self { matrix: property.number(16)?, is_full_range: property.flag()? })
+    }
+}
+
+/// Turns luma and chroma into RGB, with integers. As for JPEG, colour profiles are not applied.
+#[derive(Debug)]
+pub(super) struct ToRgb {
+    /// The samples of black.
+    black: [i32; 3],
+    /// For red, green and blue, those of the three samples.
+    factors: [[i32; 3]; 3],
+}
+
+impl ToRgb {
+    /// For samples of 8 to 12 bits. `None` for a matrix that cameras do not use.
+    pub(super) fn new(Coding { matrix, is_full_range }: Coding, depth: u8) -> Option<Self> {
+        let extra = depth - 8;
+        let spans =
+            if is_full_range { [(1 << depth) - 1; 2] } else { [219 << extra, 224 << extra] };
+        let [luma, chroma] = spans.map(|span: i64| (255 << PLACES) / span);
+        let luma = luma as i32;
+        let darkest = if is_full_range { 0 } else { 16 << extra };
+        let (red, blue) = match matrix {
+            // Lossless files keep green, blue and red as they are.
+            0 => {
+                let factors = [[0, 0, luma], [luma, 0, 0], [0, luma, 0]];
+                return Some(Self { black: [darkest; 3], factors });
+            }
+            1 => (2126, 722),
+            2 | 5 | 6 => (2990, 1140),
+            9 => (2627, 593),
+            _ => return None,
+        };
+        let own = |weight: i64| 2 * chroma * (WHOLE - weight) / WHOLE;
+        let in_green = |weight: i64| (-own(weight) * weight / (WHOLE - red - blue)) as i32;
+        let factors = [
+            [luma, 0, own(red) as i32],
+            [luma, in_green(blue), in_green(red)],
+            [luma, own(blue) as i32, 0],
+        ];
+        Some(Self { black: [darkest, 128 << extra, 128 << extra], factors })
+    }
+
+    pub(super) fn pixel(&self, [y, u, v]: [i32; 3]) -> [u8; 3] {
+        let [y, u, v] = [y - self.black[0], u - self.black[1], v - self.black[2]];
+        let channel = |[of_y, of_u, of_v]: [i32; 3]| {
+            ((of_y * y + of_u * u + of_v * v + (1 << (PLACES - 1))) >> PLACES).clamp(0, 255) as u8
+        };
+        [channel(self.factors[0]), channel(self.factors[1]), channel(self.factors[2])]
+    }
+}
+
+const PROFILE_BITS: usize = 88;
+const LEVEL_BITS: usize = 8;
+
+/// The code of an aspect ratio that is spelled out.
+const OTHER_RATIO: usize = 255;
+
+/// What the decoder does not tell of a sequence parameter set (ITU-T H.265, 7.3.2.2).
+/// An iPhone states the coding of its colours only there, behind many fields of varying length.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sequence {
+    /// The coded pixels, with the padding.
+    pub(super) area: usize,
+    /// Whether luma and chroma have the same number of bits.
+    pub(super) has_one_depth: bool,
+    pub(super) coding: Coding,
+}
+
+impl Sequence {
+    pub(super) fn read(payload: &[u8]) -> Option<Self> {
+        let bits = &mut Reader::new(payload);
+        let sublayers = (bits.number(8)? >> 1) & 7;
+        skip_profiles(bits, sublayers)?;
+        let (_id, chroma_format) = (bits.golomb()?, bits.golomb()?);
+        bits.skip(usize::from(chroma_format == 3))?;
+        let area = bits.golomb()?.checked_mul(bits.golomb()?)?;
+        let margins = if bits.flag()? { 4 } else { 0 };
+        bits.skip_golombs(margins)?;
+        let (luma_depth, chroma_depth) = (bits.golomb()?, bits.golomb()?);
+        let order_bits = bits.golomb()? + 4;
+        let buffers = if bits.flag()? { sublayers + 1 } else { 1 };
+        // The sizes of buffers and of blocks.
+        bits.skip_golombs(3 * buffers + 6)?;
+        let is_scaled = bits.flag()?;
+        if is_scaled && bits.flag()? {
+            skip_scaling_lists(bits)?;
+        }
+        let (_tools, has_raw_blocks) = (bits.number(2)?, bits.flag()?);
+        if has_raw_blocks {
+            bits.skip(8)?;
+            bits.skip_golombs(2)?;
+            bits.skip(1)?;
+        }
+        skip_references(bits, order_bits)?;
+        let (_tools, has_usability) = (bits.number(2)?, bits.flag()?);
+        let coding = if has_usability { coding(bits)? } else { Coding::UNSPECIFIED };
+        Some(Self { area, has_one_depth: luma_depth == chroma_depth, coding })
+    }
+}
+
+fn skip_profiles(bits: &mut Reader<'_>, sublayers: usize) -> Option<()> {
+    bits.skip(PROFILE_BITS + LEVEL_BITS)?;
+    let mut further = if sublayers == 0 { 0 } else { 2 * (8 - sublayers) };
+    for _ in 0..sublayers {
+        further += bits.number(1)? * PROFILE_BITS + bits.number(1)? * LEVEL_BITS;
+    }
+    bits.skip(further)
+}
+
+fn skip_scaling_lists(bits: &mut Reader<'_>) -> Option<()> {
+    for (lists, length) in [(6, 16), (6, 64), (6, 65), (2, 65)] {
+        for _ in 0..lists {
+            let is_spelled_out = bits.flag()?;
+            bits.skip_golombs(if is_spelled_out { length } else { 1 })?;
+        }
+    }
+    Some(())
+}
+
+/// The sets of reference pictures, which encoders of films also write for a single picture.
+fn skip_references(bits: &mut Reader<'_>, order_bits: usize) -> Option<()> {
+    let mut pictures = 0;
+    for set in 0..bits.golomb()? {
+        let is_predicted = set > 0 && bits.flag()?;
+        if is_predicted {
+            let _sign_and_distance = (bits.flag()?, bits.golomb()?);
+            for _ in 0..=std::mem::take(&mut pictures) {
+                let is_used = bits.flag()?;
+                pictures += usize::from(is_used || bits.flag()?);
+            }
+        } else {
+            pictures = bits.golomb()? + bits.golomb()?;
+            for _ in 0..pictures {
+                let _distance_and_use = (bits.golomb()?, bits.flag()?);
+            }
+        }
+    }
+    let long_term = if bits.flag()? { bits.golomb()? } else { 0 };
+    bits.skip(long_term.checked_mul(order_bits + 1)?)
+}
+
+/// From the video usability information (E.2.1).
+fn coding(bits: &mut Reader<'_>) -> Option<Coding> {
+    if bits.flag()? && bits.number(8)? == OTHER_RATIO {
+        bits.skip(32)?;
+    }
+    let overscan_bits = bits.number(1)?;
+    bits.skip(overscan_bits)?;
+    if !bits.flag()? {
+        return Some(Coding::UNSPECIFIED);
+    }
+    let (_format, is_full_range) = (bits.number(3)?, bits.flag()?);
+    let matrix = if bits.flag()? { bits.number(24)? & 0xff } else { Coding::UNSPECIFIED.matrix };
+    Some(Coding { matrix, is_full_range })
 }

@@ -178,7 +178,7 @@ fn images_are_turned_as_their_exif_block_says() {
 
 #[test]
 fn no_png_with_valid_checksums_makes_the_decoder_panic() {
-    let mut random = crate::digits::random::Stream::new(2, 0, 0);
+    let mut random = crate::digits::Stream::new(2, 0, 0);
     let more = [chunk(b"PLTE", &[7; 30]), chunk(b"tRNS", &[1, 2, 3])];
     for colour in [0, 2, 3] {
         for more in [&more[..], &more[..1], &[]] {
@@ -195,7 +195,7 @@ fn no_png_with_valid_checksums_makes_the_decoder_panic() {
 }
 
 /// A PNG with changed, missing or doubled chunks, and valid checksums.
-fn damaged_png(whole: &[u8], random: &mut crate::digits::random::Stream) -> Vec<u8> {
+fn damaged_png(whole: &[u8], random: &mut crate::digits::Stream) -> Vec<u8> {
     let mut bytes = PNG.to_vec();
     let mut rest = &whole[PNG.len()..];
     while rest.len() >= 12 {
@@ -256,7 +256,7 @@ fn other_formats_have_the_pixels_that_were_written() {
         assert_eq!(dims, Dims { height: 2, columns: 3, channels: 3 });
         assert_eq!((pixels[0], pixels[1], pixels[6], pixels[17]), (0, 42, 14, 238), "{format:?}");
         assert_eq!(super::decode(&bytes, Some(1), Tones::default()).unwrap().pixels.len(), 3);
-        let mut random = crate::digits::random::Stream::new(6, 0, 0);
+        let mut random = crate::digits::Stream::new(6, 0, 0);
         for mut damaged in corrupted(&bytes).take(5000) {
             damaged.truncate(damaged.len() - random.below(2) * random.below(20));
             if let Ok(Picture { dims, pixels, .. }) = decode(&damaged) {

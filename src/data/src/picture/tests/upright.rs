@@ -26,7 +26,7 @@ fn is_turned(file: &[u8]) -> bool {
 #[test]
 fn the_stored_orientation_does_not_change_a_photo() {
     let dims = Dims { height: 41, columns: 60, channels: 1 };
-    let mut random = crate::digits::random::Stream::new(6, 0, 0);
+    let mut random = crate::digits::Stream::new(6, 0, 0);
     let pixels: Vec<u8> = (0..dims.values()).map(|_| random.below(256) as u8).collect();
     let plain = grey_png(dims, &pixels, 1);
     let expected = photo(&plain, Tones::default(), Frame::TIMM).unwrap();

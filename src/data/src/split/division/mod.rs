@@ -2,7 +2,6 @@
 //!
 //! Rule: a test split has no sample that the model in question has seen, or else a remark says that it may.
 
-pub(crate) mod identity;
 pub(crate) mod record;
 pub(crate) mod seen;
 pub(crate) mod similar_texts;
@@ -12,17 +11,14 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use super::{
-    hold_out_by_rank,
-    order::{Sample, fingerprint},
-};
+use super::{Sample, fingerprint, hold_out_by_rank};
 use crate::{
     source::{hints::Hints, reading::Reading, remark::Remark},
     summary::counted,
 };
-use identity::{Identities, Identity, Scheme, threshold};
 use record::{Overlap, SplitRecord};
 use seen::{Capacity, SeenSamples, Status};
+use seen::{Identities, Identity, Scheme, threshold};
 
 /// A test split gets a warning if it has shrunk by this factor, to fewer than this many samples.
 const SHRUNK: usize = 3;

@@ -4,10 +4,10 @@
 
 use std::collections::BTreeSet;
 
-use super::identity::Identity;
+use super::seen::Identity;
 use crate::{
     source::{hints::Hints, remark::Remark},
-    split::{order::Sample, union_find::UnionFind},
+    split::{Sample, union_find::UnionFind},
     store::texts::Texts,
     summary::counted,
     text::folded,

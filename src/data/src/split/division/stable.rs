@@ -2,8 +2,8 @@
 //!
 //! Rule: other samples matter only where chance gives a class far too few test samples, or far too many.
 
-use super::identity::{Identity, Position, threshold};
-use crate::{label::Label, split::order::Sample};
+use super::seen::{Identity, Position, threshold};
+use crate::{label::Label, split::Sample};
 
 /// A class gets at least one in this many of the test groups that it can expect.
 const MAX_SHORTFALL: f64 = 3.0;

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fs};
 
 use crate::{
     Column, Data, Hints, Reading, Remark, Source, SplitPlan, SplitRecord, SplitRule,
-    digits::random::Stream, png_file,
+    digits::Stream, png_file,
 };
 
 #[derive(Clone, Copy)]

@@ -15,10 +15,7 @@ use crate::{
         folder::embedded::Shards,
         tree::{Address, OnFile, directory::read_image, tar_file, zip_file},
     },
-    limits::{
-        parallel_pass::{BATCH, ParallelPass, decoding_threads},
-        threads::{cores, map_on},
-    },
+    limits::threads::{BATCH, ParallelPass, cores, decoding_threads, map_on},
     picture::ImageFlaw,
     store::journal::{Key, key_of},
 };

@@ -1,7 +1,6 @@
 //! The one pass over a set's files. It reads, hashes, decodes and downscales each, and resumes after a kill.
 
 pub(super) mod files;
-mod findings;
 mod originals;
 mod preview;
 
@@ -28,11 +27,11 @@ use crate::{
     },
 };
 pub(super) use files::Files;
-pub(super) use findings::Findings;
-use findings::{shape_remark, usual_side};
 pub(super) use originals::PhotoFiles;
+pub(super) use preview::Findings;
 pub use preview::holds_any_file;
 use preview::{Keeping, Previewer};
+use preview::{shape_remark, usual_side};
 
 /// Files from all over the set that are decoded first, and show what the others will need.
 const PILOT: usize = 64;

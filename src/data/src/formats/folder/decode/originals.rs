@@ -2,17 +2,14 @@
 
 use super::{
     files::{FileBytes, Files, Work},
-    findings::Findings,
-    preview::Stored,
+    preview::{Findings, Stored},
 };
 use crate::{
     error::DataError,
     frame::Frame,
     picture::{ImageFlaw, Original, Target, kept::kept_photo, photo, tones::Tones},
-    set::{
-        features::FileHash,
-        photos::{OnPhoto, Originals},
-    },
+    set::{OnPhoto, Originals},
+    split::FileHash,
     store::workspace::Workspace,
 };
 

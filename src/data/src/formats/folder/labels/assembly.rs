@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::words::{Path, common_folder};
+use super::matching::{Path, common_folder};
 use crate::{
     error::DataError,
     formats::{

@@ -9,12 +9,8 @@ mod lists;
 mod matching;
 mod names;
 
-mod table;
-mod targets;
 #[cfg(test)]
 mod tests;
-mod votes;
-mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +19,7 @@ use super::{
     walk,
 };
 use crate::{
-    contents::medium::Medium,
+    contents::names::Medium,
     error::{DataError, unreadable},
     formats::tree::FileTree,
     label::{
@@ -37,9 +33,9 @@ use crate::{
     text::{folded, position, shown},
 };
 use assembly::{Labels, add_tests, assemble};
+use column::Quantity;
 use lists::{Lists, NoLabels};
-use targets::Quantity;
-use words::Path;
+use matching::Path;
 
 const ADVICE: &str = "add a labels.csv with the columns file and label, or sort the files";
 

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     assembly::{Label, Labels},
-    words::Path,
+    matching::Path,
 };
 use crate::{
-    contents::endings::without_ending,
+    contents::names::without_ending,
     label::splits::Split,
     text::{composed, folded, has_word, position, shown, words},
 };

@@ -4,8 +4,6 @@
 //!
 //! Rule: training and evaluation detect the same layout.
 
-mod members;
-mod nesting;
 pub(super) mod variants;
 
 use std::{cell::Cell, collections::BTreeSet};
@@ -13,17 +11,17 @@ use std::{cell::Cell, collections::BTreeSet};
 use super::file_names::contents;
 use crate::{
     column::dates::MONTHS,
-    contents::names::is_ignored,
+    contents::names::{is_heic, is_ignored},
     error::DataError,
     formats::{
         cifar10,
         tree::{Entry, FileTree, Kind},
     },
     limits::MAX_FOLDERS,
-    source::{hints::Hints, remark::Remark},
+    source::{choices::LabelSource, hints::Hints, remark::Remark},
     split::{TEST_NAMES, TRAIN_NAMES},
     summary::listed,
-    text::{folded, shown_bytes},
+    text::{folded, has_word, shown_bytes, words},
 };
 
 /// Folders around a set, and folders between a class and its first image, at most.
@@ -281,6 +279,102 @@ impl Finder<'_> {
         self.budget.set(left);
         self.tree.list(&folder.location).unwrap_or_default()
     }
+
+    /// The folders that hold the photos of another one again, under the same names.
+    fn variant_folders(&self, entries: &[Entry]) -> Vec<Entry> {
+        if !self.hints.behaviour().skips_variants || self.hints.labels == Some(LabelSource::Folders)
+        {
+            return Vec::new();
+        }
+        let Some((original, variants)) = variants::folders(entries) else {
+            return Vec::new();
+        };
+        let own = self.list(original);
+        let with_heic = self.hints.behaviour().reads_heic;
+        let photos: BTreeSet<_> =
+            variants::images(&own, with_heic).map(|file| variants::photo_of(file).name).collect();
+        let mut repeating = Vec::new();
+        for folder in variants {
+            let inner = self.list(folder);
+            let known = variants::images(&inner, with_heic)
+                .filter(|file| photos.contains(&variants::photo_of(file).name));
+            if share_folders(&inner, &own) || known.count() * 2 > inner.len() {
+                repeating.push(folder.clone());
+            }
+        }
+        repeating
+    }
+
+    /// The classes among the entries of a split, or within them.
+    fn members(&self, entries: Vec<Entry>) -> Result<Members, DataError> {
+        let variants = self.variant_folders(&entries);
+        let entries = without(&entries, &variants.iter().map(Some).collect::<Vec<_>>());
+        let mut remarks =
+            Vec::from_iter((!variants.is_empty()).then(|| variants_remark(&variants)));
+        let (outer, strays): (Vec<_>, Vec<_>) = entries.iter().cloned().partition(|entry| {
+            entry.kind == Kind::Folder
+                && !is_ignored(&entry.name)
+                && self.has_images(entry, MAX_NESTED)
+        });
+        let is_alone = outer.len() == 1 && !variants.is_empty();
+        let members = if is_alone || self.hold_the_classes(&outer)? {
+            remarks.push(Remark::NewerLayout(
+                "the classes are the folders within the outer ones".to_owned(),
+            ));
+            let mut members = Vec::new();
+            for folder in &outer {
+                for entry in self.list(folder) {
+                    members.push(Member { entry, outer: [&folder.name[..], b"/"].concat() });
+                }
+            }
+            members.extend(plain(strays).filter(|member| member.entry.kind != Kind::Folder));
+            members.sort_by(|a, b| a.entry.name.cmp(&b.entry.name));
+            members
+        } else {
+            plain(entries).collect()
+        };
+        Ok(Members { members, variants, remarks })
+    }
+
+    /// Whether the classes are the folders within these.
+    fn hold_the_classes(&self, outer: &[Entry]) -> Result<bool, DataError> {
+        if !self.hints.behaviour().finds_inner_classes
+            || outer.iter().all(|folder| self.is_known(folder))
+            || (outer.iter().all(is_date) && self.hints.labels.is_none())
+        {
+            return Ok(false);
+        }
+        if let Some(named) = self.hints.labels {
+            return Ok(named == LabelSource::InnerFolders);
+        }
+        let mut inner = Vec::new();
+        for folder in outer {
+            let entries = self.list(folder);
+            if entries
+                .iter()
+                .filter(|entry| entry.kind == Kind::File && self.tree.medium().takes(&entry.name))
+                .filter(|entry| self.hints.behaviour().reads_heic || !is_heic(&entry.name))
+                .count()
+                > folders(&entries).count()
+            {
+                return Ok(false);
+            }
+            inner.extend(folders(&entries).cloned());
+        }
+        match judge_nesting(outer, &inner) {
+            Outer::Classes => Ok(false),
+            Outer::Parts => Ok(true),
+            Outer::Unclear if inner.iter().all(|folder| self.is_known(folder)) => Ok(true),
+            Outer::Unclear => {
+                let inner: BTreeSet<_> = inner.iter().map(prefix).collect();
+                Err(self.tree.choice_error(format!(
+                    "the classes may be the outer folders ({}) or the inner ones ({}); sort the files into one folder for each class (or give --labels folders or --labels inner-folders)",
+                    listed(outer.iter().map(prefix)),
+                    listed(inner.into_iter())
+                )))
+            }
+        }
+    }
 }
 
 impl Layout {
@@ -365,4 +459,62 @@ fn is_date(entry: &Entry) -> bool {
             .is_some_and(|year: u16| (1990..2100).contains(&year));
         is_year || MONTHS.split(' ').any(|month| month == word || month[..3] == *word)
     })
+}
+
+/// Words for the parts that a set is divided into.
+const PARTS: &str = "fold folds kfold cv split part batch set subset shard chunk";
+
+/// Words whose number is a class.
+const CLASSES: &str = "class label category type grade stage level digit";
+
+/// Inner folders that only hold files.
+const CONTAINERS: &str = "image images img imgs photos masks labels annotations";
+
+/// What such folders are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Outer {
+    Classes,
+    /// Folds or batches, which hold the classes.
+    Parts,
+    /// Numbered, as patients and sites are, but classes too.
+    Unclear,
+}
+
+/// A name without its number or its single letter: `fold` of `fold_3` and of `Fold A`.
+fn stem(folder: &Entry) -> Vec<String> {
+    words(&name(folder)).into_iter().filter(|word| word.chars().count() > 1).collect()
+}
+
+fn may_be_class(folder: &Entry) -> bool {
+    let name = name(folder);
+    let is_split = TRAIN_NAMES.iter().chain(&TEST_NAMES).any(|split| *split == name);
+    !is_split && !is_date(folder) && !has_word(CONTAINERS, &name)
+}
+
+/// Folders that each hold the same folders: the classes may be the outer or the inner ones.
+///
+/// `inner` has the folders within all of the `outer` ones.
+fn judge_nesting(outer: &[Entry], inner: &[Entry]) -> Outer {
+    let names: BTreeSet<String> =
+        inner.iter().filter(|folder| may_be_class(folder)).map(name).collect();
+    let repeat = names.len() > 1 && names.len() * 2 <= inner.len();
+    let stems: BTreeSet<_> = outer.iter().map(stem).collect();
+    if !repeat || stems.len() != 1 {
+        return Outer::Classes;
+    }
+    let stem = stem(&outer[0]);
+    let is_named = |list| stem.iter().any(|word| has_word(list, word));
+    // As in `subject1/session1`.
+    let inner_stems: BTreeSet<_> = inner.iter().map(self::stem).collect();
+    let are_counted =
+        inner_stems.len() == 1 && inner_stems.iter().flatten().any(|word| !has_word(CLASSES, word));
+    let are_letters =
+        stem.is_empty() && !outer.iter().any(|folder| name(folder).contains(char::is_numeric));
+    if is_named(PARTS) {
+        Outer::Parts
+    } else if is_named(CLASSES) || are_counted || are_letters {
+        Outer::Classes
+    } else {
+        Outer::Unclear
+    }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::name;
 use crate::{
-    contents::endings::{is_heic, is_image, without_ending},
+    contents::names::{is_heic, is_image, without_ending},
     formats::tree::{Entry, Kind},
     text::{has_word, words},
 };

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use super::put;
 use crate::{
-    Data, GroupBy, Hints, Overlap, Reading, Rules, Source, SplitPlan, digits::random::Stream,
-    png_file,
+    Data, GroupBy, Hints, Overlap, Reading, Rules, Source, SplitPlan, digits::Stream, png_file,
 };
 
 /// Five unlike photos of each of `subjects`, whose number is their first pixel. In `pattern`, `@` is the class, `#` the

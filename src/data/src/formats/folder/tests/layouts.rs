@@ -1,7 +1,7 @@
 //! Class folders as people and programs make them.
 
 use super::{png, put, tar};
-use crate::{Rules, digits::random::Stream, formats::folder::*};
+use crate::{Rules, digits::Stream, formats::folder::*};
 
 fn read(path: &Path, test_only: bool, hints: &Hints) -> Data {
     open(path, &Reading { test_only, ..Reading::default() }, hints, &mut |_, _| {}).unwrap()

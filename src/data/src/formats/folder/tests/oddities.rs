@@ -368,7 +368,7 @@ fn no_damage_makes_the_reader_panic_or_wait() {
     std::os::unix::fs::symlink("1.png", dir.path().join("train/a/0.png")).unwrap();
     let whole = tar(dir.path(), "");
     let file = tempfile::NamedTempFile::new().unwrap();
-    let mut random = crate::digits::random::Stream::new(3, 0, 0);
+    let mut random = crate::digits::Stream::new(3, 0, 0);
     let mut answers = BTreeMap::new();
     for _ in 0..3000 {
         let mut bytes = whole.clone();

@@ -7,11 +7,10 @@ use std::{
 };
 
 use super::{
-    cursor::{NO_SEPARATOR, Quotes, Syntax},
     encoding::{PartDecoder, guess_remark},
     header::{Layout, Part},
     parsed::{Expected, Parsed, refused_at, too_many_columns},
-    records::Records,
+    records::{NO_SEPARATOR, Quotes, Records, Syntax},
     separator,
 };
 use crate::error::{DataError, unreadable};

@@ -13,10 +13,7 @@ use super::{
 };
 use crate::{
     formats::numeral::Numeral,
-    label::{
-        headers::label_rank,
-        vocabulary::{is_missing, is_total, is_unit, loose_name, most_frequent},
-    },
+    label::vocabulary::{is_missing, is_total, is_unit, label_rank, loose_name, most_frequent},
 };
 
 /// Rows in which the header is looked for.

@@ -2,7 +2,6 @@
 
 pub(super) mod account;
 pub(super) mod blocks;
-mod cursor;
 pub(super) mod encoding;
 mod header;
 pub(super) mod parsed;
@@ -17,13 +16,13 @@ use crate::{
     limits::memory,
     source::reading::Watch,
 };
-use cursor::{NO_SEPARATOR, Syntax};
 use header::Layout;
 use parsed::{
     Expected, MAX_ROWS, Parsed, REPORTED_ROWS, SPLIT, WHOLE, check_counts, too_many_columns,
 };
 use records::least_rows;
 pub(super) use records::{MAX_CELLS, Records};
+use records::{NO_SEPARATOR, Syntax};
 
 /// The memory of a row without its cells.
 const RECORD_BYTES: usize = 64;

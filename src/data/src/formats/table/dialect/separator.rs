@@ -2,9 +2,8 @@
 //! that gives the most even rows and the cleanest cells.
 
 use super::{
-    cursor::{NO_SEPARATOR, Syntax},
     parsed::Expected,
-    records::Records,
+    records::{NO_SEPARATOR, Records, Syntax},
 };
 use crate::{formats::numeral::Numeral, label::vocabulary::most_frequent, text::folded};
 

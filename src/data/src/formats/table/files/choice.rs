@@ -6,10 +6,7 @@ use std::{
 };
 
 use crate::{
-    contents::{
-        medium::Medium,
-        names::{self, Confidence, Shard, TableName, missing_shards},
-    },
+    contents::names::{self, Confidence, Medium, Shard, TableName, missing_shards},
     error::DataError,
     file_type,
     formats::{

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, path::Path};
 
 use super::choice::Contents;
 use crate::{
-    contents::medium::Medium,
+    contents::names::Medium,
     error::{DataError, unreadable},
     file_type,
     formats::{

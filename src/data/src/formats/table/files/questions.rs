@@ -14,7 +14,7 @@ use super::{
 use crate::{
     column::Column,
     compat::Behaviour,
-    contents::medium::Medium,
+    contents::names::Medium,
     error::DataError,
     file_type,
     formats::{

@@ -1,15 +1,12 @@
 //! Classifies columns as numbers, dates, categories, free text or unusable, and fits their inputs.
 
-pub(super) mod flaws;
 pub(super) mod free_text;
-pub(super) mod ignored;
-mod profile;
 pub(super) mod roles;
 pub(super) mod spelling;
 pub(super) mod target_leakage;
 pub(super) mod text_columns;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::{
     identifiers::is_row_id,
@@ -17,14 +14,13 @@ use super::{
     sheet::Sheet,
 };
 use crate::{
-    column::{Column, dates::DatePart, json},
+    column::{Column, Distribution, dates::DatePart, json},
     error::DataError,
     limits::{self, MAX_PIXELS, threads},
     source::hints::Hints,
     summary::counted,
-    text::thousands,
+    text::{folded, thousands},
 };
-use profile::{Detail, FEW_TEXTS, Profile};
 
 /// Inputs of one column, at most.
 const MAX_RAMPS: usize = 48;
@@ -258,4 +254,106 @@ pub(super) fn check_size(sheet: &Sheet, inputs: usize, rows: usize) -> Result<()
     limits::set_bytes(rows, inputs)
         .map(drop)
         .map_err(|limit| sheet.error_at(None, None, limit.to_string()))
+}
+
+/// With more different texts, only those that are frequent enough to be learnt are kept.
+const FEW_TEXTS: usize = 64;
+const MIN_ROWS: usize = 5;
+
+/// Longer texts are no categories.
+const MAX_TEXT_BYTES: usize = 200;
+
+/// How many inputs a column may have.
+#[derive(Clone, Copy, Debug)]
+struct Detail {
+    /// With fewer than two, numbers are standardised.
+    ramps: usize,
+    categories: usize,
+}
+
+/// What a column holds, and the inputs that keep most of it.
+#[derive(Debug)]
+enum Profile {
+    Numbers {
+        standardised: Column,
+        distribution: Distribution,
+    },
+    /// The most frequent come first.
+    Categories {
+        name: String,
+        texts: Vec<String>,
+    },
+    FreeText {
+        name: String,
+    },
+}
+
+/// Texts that differ only in case.
+#[derive(Default)]
+struct Category<'a> {
+    rows: usize,
+    /// The most frequent spelling, and the rows that have it.
+    spelling: &'a str,
+    rows_so_spelt: usize,
+}
+
+impl Profile {
+    /// `None` for a constant.
+    fn of_numbers(name: &str, mut numbers: Vec<f64>) -> Option<Self> {
+        // Sums must not depend on the order of the rows.
+        numbers.sort_unstable_by(f64::total_cmp);
+        let standardised = Column::of(name, None, &numbers)?;
+        Some(Self::Numbers { standardised, distribution: Distribution::of(numbers)? })
+    }
+
+    /// Texts that differ only in case are one category, under its most frequent spelling.
+    fn of_texts<'a>(
+        name: &str,
+        texts: impl Iterator<Item = &'a str>,
+    ) -> Result<Self, &'static str> {
+        let mut spellings = HashMap::<&str, usize>::new();
+        let mut rows = 0;
+        for text in texts {
+            *spellings.entry(text).or_default() += 1;
+            rows += 1;
+        }
+        let mut merged = BTreeMap::<String, Category<'_>>::new();
+        for (text, count) in spellings {
+            let category = merged.entry(folded(text)).or_default();
+            category.rows += count;
+            if (count, text) > (category.rows_so_spelt, category.spelling) {
+                category.spelling = text;
+                category.rows_so_spelt = count;
+            }
+        }
+        if merged.len() < 2 {
+            return Err(CONSTANT);
+        }
+        let are_few = merged.len() <= FEW_TEXTS && merged.len() * 2 <= rows;
+        let mut kept = Vec::from_iter(merged.into_values());
+        kept.retain(|category| {
+            (are_few || category.rows >= MIN_ROWS) && category.spelling.len() <= MAX_TEXT_BYTES
+        });
+        if kept.iter().map(|category| category.rows).sum::<usize>() * 10 < rows {
+            return Err(VARIED);
+        }
+        kept.sort_by_key(|category| std::cmp::Reverse(category.rows));
+        let texts = kept.into_iter().map(|category| category.spelling.to_owned()).collect();
+        Ok(Self::Categories { name: name.to_owned(), texts })
+    }
+
+    fn inputs(&self, detail: Detail) -> Vec<Column> {
+        match self {
+            Self::Numbers { standardised, .. } if detail.ramps < 2 => vec![standardised.clone()],
+            Self::Numbers { standardised, distribution } => {
+                distribution.ramps(&standardised.name, detail.ramps)
+            }
+            Self::FreeText { name } => vec![Column::placeholder(name)],
+            Self::Categories { name, texts } => {
+                let mut kept: Vec<_> = texts.iter().take(detail.categories).collect();
+                kept.sort();
+                kept.into_iter().map(|text| Column::indicator(name, text)).collect()
+            }
+        }
+    }
 }

@@ -7,7 +7,7 @@ use crate::{
     formats::table::{rows::LabelledRows, sheet::Sheet},
     label::{Label, targets::Task},
     source::{hints::Hints, remark::Remark},
-    split::order::Sample,
+    split::Sample,
     text::shown,
 };
 

@@ -3,14 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::{
+    MAX_TEXT_BYTES,
     free_text::{Wording, announces_text, recurs},
-    profile::MAX_TEXT_BYTES,
 };
 use crate::{
-    column::{
-        Column,
-        texts::{MAX_NAME_BYTES, MAX_TEXT_COLUMNS},
-    },
+    column::{Column, MAX_NAME_BYTES, MAX_TEXT_COLUMNS},
     error::DataError,
     formats::table::rows::LabelledRows,
     label::word_vote::agreement,

@@ -23,8 +23,8 @@ use crate::{
         too_many_columns,
     },
     label::{
-        headers::{label_rank, may_name_label},
         targets::Task,
+        vocabulary::{label_rank, may_name_label},
     },
     limits::MAX_PIXELS,
     source::reading::Watch,

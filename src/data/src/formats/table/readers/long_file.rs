@@ -12,8 +12,7 @@ use super::{
     named_lines::is_fasttext,
     orange,
     parquet_rows::{self, Rows},
-    shards::Joiner,
-    table_file::{Table, TableFile},
+    table_file::{Joiner, Table, TableFile},
 };
 use crate::{
     contents::names::is_arff,
@@ -30,7 +29,7 @@ use crate::{
     },
     limits::{MAX_SET_SAMPLES, memory},
     source::{hints::Hints, reading::Watch},
-    split::division::identity::position_of,
+    split::division::seen::position_of,
 };
 
 /// A table of so many rows takes about 350 MB in memory.

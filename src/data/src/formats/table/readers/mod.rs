@@ -9,7 +9,6 @@ pub(super) mod long_file;
 mod named_lines;
 mod orange;
 mod parquet_rows;
-mod shards;
 pub(super) mod table_file;
 mod workbook;
 
@@ -26,7 +25,7 @@ use crate::{
     limits::memory,
     source::reading::Watch,
 };
-use shards::Joiner;
+use table_file::Joiner;
 use table_file::{Content, Table};
 
 /// How many times its size a file takes in memory while it is parsed.

@@ -1,7 +1,7 @@
 //! Lines of two cells with only spaces between them: `images/my cat.jpg tabby`, or fastText's `__label__spam win now`.
 
 use crate::{
-    contents::endings::is_image,
+    contents::names::is_image,
     formats::table::dialect::{Records, parsed::Parsed},
     label::targets::Task,
 };

@@ -2,11 +2,11 @@
 
 use std::{fs, path::Path};
 
-use table::{QuoteStyle, Terminator, WriterBuilder};
+use csv::{QuoteStyle, Terminator, WriterBuilder};
 
 use crate::{
     Column, DataError, Hints, PredictionInput, Spreadsheet,
-    digits::random::Stream,
+    digits::Stream,
     formats::table::{
         Sheet, TableFile, Threshold, dialect::parsed::Expected, readers::table_file::Table,
     },

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     Hints, LabelSource, Reading, Workspace,
-    digits::random::Stream,
+    digits::Stream,
     fixtures::{png, zip},
     formats::table::{Threshold, into_set, tables},
     images_below,

@@ -2,9 +2,7 @@
 
 use std::{fs, path::Path};
 
-use crate::{
-    Column, Data, Hints, Reading, Remark, Rules, Source, TextColumns, digits::random::Stream,
-};
+use crate::{Column, Data, Hints, Reading, Remark, Rules, Source, TextColumns, digits::Stream};
 
 pub(super) const TOPICS: [&str; 3] = ["billing", "delivery", "login"];
 

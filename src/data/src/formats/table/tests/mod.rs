@@ -10,6 +10,7 @@ mod texts;
 use std::fs;
 
 use super::*;
+use crate::formats::spreadsheet::Spreadsheet;
 
 /// A plant's sizes, its colour and its kind.
 const PLANTS: &str = "length,colour,kind\n\

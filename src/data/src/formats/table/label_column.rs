@@ -2,12 +2,10 @@
 //!
 //! Rule: where the position of the columns and their content point to different labels, the table is refused.
 
-mod flags;
-mod number;
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
+    identifiers::is_identifier,
     inputs::free_text::{mean_words, recurs},
     rows::Unused,
     sheet::Sheet,
@@ -18,11 +16,10 @@ use crate::{
     error::DataError,
     label::{
         columns::{OneHot, bit},
-        headers::{label_rank, may_name_label},
         names::{MANY_LABELS, quantity_refusal},
         splits::{Split, SplitColumn},
         targets::Task,
-        vocabulary::{is_id, is_missing, loose_name, most_frequent},
+        vocabulary::{is_id, is_missing, label_rank, loose_name, may_name_label, most_frequent},
         word_vote::agreement,
     },
     source::{
@@ -223,7 +220,7 @@ impl<'a> Candidates<'a> {
     fn guess(&self) -> Result<Option<Choice>, DataError> {
         match self.hints.named_task() {
             Some(Task::Multilabel | Task::Regression) if self.is_for_model => Ok(None),
-            Some(Task::Regression) => number::number_column(self.sheet, &self.free),
+            Some(Task::Regression) => number_column(self.sheet, &self.free),
             _ => Ok(by_position(self.sheet, &self.free)),
         }
     }
@@ -442,4 +439,71 @@ fn is_measurement(sheet: &Sheet, column: usize) -> bool {
             &counts.into_iter().map(|(cell, count)| (cell.to_owned(), count)).collect(),
         )
         .is_some()
+}
+
+impl Candidates<'_> {
+    /// The last columns, if several have only 0 and 1 and no other is known to have the labels.
+    fn trailing_flags(&self) -> Option<Vec<usize>> {
+        if self.is_named || self.is_for_model || self.hints.named_task() != Some(Task::Multilabel) {
+            return None;
+        }
+        let cells = self.sheet.as_cells();
+        let settled = self.settled.map(|(column, _)| column);
+        let columns = BTreeSet::from_iter(self.free.iter().copied().chain(settled));
+        let flags = Vec::from_iter(
+            columns.into_iter().rev().take_while(|column| cells.is_label_flag(*column)),
+        );
+        (flags.len() > 1 && settled.is_none_or(|column| flags.contains(&column))).then_some(flags)
+    }
+
+    fn with_flags(mut self, flags: Vec<usize>) -> LabelChoice {
+        let targets = TargetColumns::flags(self.sheet, flags);
+        self.unused.extend(targets.columns.iter().map(|column| (*column, "it is a label")));
+        let names = Vec::from_iter(
+            targets.columns.iter().map(|column| self.sheet.names()[*column].clone()),
+        );
+        let advice = if self.is_named { "" } else { " (--target chooses others)" };
+        LabelChoice {
+            column: targets.columns[0],
+            targets: Some(targets),
+            remark: format!("labels: the columns of 0 and 1 {}{advice}", listed_names(&names)),
+            doubt: None,
+            split: self.split,
+            unused: self.unused,
+        }
+    }
+}
+
+fn is_y(sheet: &Sheet, column: usize) -> bool {
+    loose_name(&sheet.names()[column]) == "y"
+}
+
+/// The column called `target`, `label` or `y`, or else the last, and why. Fails if that is in doubt.
+fn number_column(
+    sheet: &Sheet,
+    free: &[usize],
+) -> Result<Option<(usize, &'static str)>, DataError> {
+    let Some(&last) = free.last() else { return Ok(None) };
+    let mut named = Vec::from_iter(
+        free.iter().copied().filter(|column| label_rank(&sheet.names()[*column]) == Some(0)),
+    );
+    if named.is_empty() {
+        named.extend(free.iter().copied().filter(|column| is_y(sheet, *column)));
+    }
+    let doubt = match named[..] {
+        [] if is_identifier(sheet, last) => "the last column seems to identify the rows".to_owned(),
+        [] => return Ok(Some((last, "the last column"))),
+        [only] if only == last => return Ok(Some((last, "the last column"))),
+        [only] if is_y(sheet, only) && sheet.find("x").is_some() => {
+            "`y` may be a coordinate".to_owned()
+        }
+        [only] => return Ok(Some((only, "by its name"))),
+        _ => {
+            listed_names(&Vec::from_iter(named.iter().map(|column| sheet.names()[*column].clone())))
+        }
+    };
+    let reason = format!(
+        "it is not clear which column has the number to learn ({doubt}); name it with --target COLUMN"
+    );
+    Err(sheet.error_at(None, None, reason))
 }

@@ -1,22 +1,31 @@
 //! Excel's .xlsx files. The cells of one sheet are streamed, so that the empty ones between them cost nothing.
 
-mod parts;
-mod values;
+use std::{
+    collections::BTreeMap,
+    fmt::Display,
+    io::{self, Cursor, Read as _, Write},
+    path::Path,
+};
 
-use std::{collections::BTreeMap, fmt::Display, io::Cursor, path::Path};
-
-use calamine::{DataRef, Reader as _, SheetType, SheetVisible, Xlsx};
+use calamine::{DataRef, ExcelDateTime, Reader as _, SheetType, SheetVisible, Style, Xlsx};
+use quick_xml::events::Event;
+use zip::ZipArchive;
 
 use super::{
     grid::{Grid, Merge},
     orange,
+    table_file::damaged,
 };
 use crate::{
-    error::{DataError, start_of},
+    error::{DataError, start_of, unreadable},
     formats::table::dialect::{
         self,
-        parsed::{Expected, Parsed, REPORTED_ROWS, SPLIT, WHOLE, refused, refused_at},
+        parsed::{
+            Expected, MAX_TEXT, Parsed, REPORTED_ROWS, SPLIT, WHOLE, refused, refused_at,
+            too_much_text,
+        },
     },
+    limits,
     source::reading::Watch,
     split::{TEST_NAMES, TRAIN_NAMES},
     summary::listed_names,
@@ -59,7 +68,7 @@ pub(super) fn parse(
     expected: &Expected,
     watch: &mut Watch<'_>,
 ) -> Result<Parsed, DataError> {
-    let extras = parts::check_parts(file, bytes)?;
+    let extras = check_parts(file, bytes)?;
     let interprets = expected.behaviour.interprets_workbooks;
     let mut workbook = Xlsx::new(Cursor::new(bytes)).map_err(|error| invalid(file, &error))?;
     let sheets = workbook.sheets_metadata().iter();
@@ -208,7 +217,7 @@ fn cells<'a>(
         workbook.worksheet_cells_reader(name).map_err(|error| invalid(file, &error))?;
     let (last_row, _) = reader.dimensions().end;
     let rows = last_row as usize + 1;
-    let are_percentages: Vec<bool> = reader.styles().iter().map(values::is_percent).collect();
+    let are_percentages: Vec<bool> = reader.styles().iter().map(is_percent).collect();
     while let Some((cell, style)) =
         reader.next_cell_with_style_id().map_err(|error| invalid(file, &error))?
     {
@@ -217,9 +226,9 @@ fn cells<'a>(
         let line = row as usize + 1;
         let is_percentage = reads_percentages && are_percentages.get(style) == Some(&true);
         let text = if is_percentage && let DataRef::Float(fraction) = value {
-            values::percentage(*fraction)
+            percentage(*fraction)
         } else {
-            values::as_text(value)
+            as_text(value)
         };
         if text.trim().is_empty() {
             continue;
@@ -233,4 +242,164 @@ fn cells<'a>(
         grid.push(column as usize, &text, matches!(value, DataRef::Float(_)))?;
     }
     Ok(grid)
+}
+
+/// Bytes of XML. A cell takes several times as many as in CSV.
+const MAX_XML: u64 = 4 * MAX_TEXT;
+
+/// Bytes of a part that is held in memory, at about five times its size: any but a sheet.
+const MAX_PART: u64 = 256 << 20;
+
+/// Bytes of the list of styles, and of the styles that are made from it.
+const MAX_STYLE_XML: u64 = 64 << 20;
+const MAX_STYLES: usize = 1 << 30;
+
+/// Bytes of a style without its names.
+const STYLE_BYTES: usize = 256;
+
+/// Bytes of the longest tag that is looked for.
+const MAX_TAG: usize = 16;
+
+/// What any sheet may have. Each needs a further pass over a sheet, which most workbooks can do without.
+#[derive(Debug, Default)]
+struct Extras {
+    has_merges: bool,
+    has_formulas: bool,
+    /// The end of the text so far, where a tag may have begun.
+    tail: Vec<u8>,
+}
+
+impl Write for Extras {
+    fn write(&mut self, xml: &[u8]) -> io::Result<usize> {
+        self.tail.extend_from_slice(xml);
+        let has = |tag: &[u8]| memchr::memmem::find(&self.tail, tag).is_some();
+        self.has_merges |= has(b"mergeCell");
+        self.has_formulas |= has(b"</f>") || has(b":f>");
+        self.tail.drain(..self.tail.len().saturating_sub(MAX_TAG));
+        Ok(xml.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Unpacks every part once, because the library trusts them and the sizes in a zip may be false.
+fn check_parts(file: &Path, bytes: &[u8]) -> Result<Extras, DataError> {
+    let failed = |error: io::Error| damaged(file, &error);
+    // Without the corrections of `zip_archive`: these must be the very parts that the library will see.
+    let mut zip = ZipArchive::new(Cursor::new(bytes)).map_err(|error| failed(error.into()))?;
+    let mut left = limits::max_unpacked(bytes.len() as u64);
+    let mut extras = Extras::default();
+    for index in 0..zip.len() {
+        let part = zip.by_index(index).map_err(|error| failed(error.into()))?;
+        let name = String::from_utf8_lossy(part.name_raw()).to_lowercase();
+        let is_styles = name.ends_with("styles.xml");
+        let mut styles = Vec::new();
+        let is_sheet = name.contains("worksheets") && !name.ends_with("strings.xml");
+        let most = if is_styles {
+            MAX_STYLE_XML
+        } else if is_sheet {
+            MAX_XML
+        } else {
+            MAX_PART
+        };
+        let mut part = part.take(most.min(left) + 1);
+        let size = if is_styles {
+            io::copy(&mut part, &mut styles)
+        } else {
+            io::copy(&mut part, &mut extras)
+        };
+        let size = size.map_err(failed)?;
+        if size > left {
+            return Err(unreadable(file)(limits::unpacks_too_far(bytes.len() as u64)));
+        }
+        left -= size;
+        if size > MAX_XML {
+            return Err(too_much_text(file));
+        }
+        if size > most || size_of_styles(&styles) > MAX_STYLES {
+            return Err(refused(
+                file,
+                "the workbook has too many texts or styles; save the table as CSV",
+            ));
+        }
+    }
+    Ok(extras)
+}
+
+/// An upper bound of the memory for these styles: each has a copy of its font's name and its number format.
+fn size_of_styles(xml: &[u8]) -> usize {
+    let mut reader = quick_xml::Reader::from_reader(xml);
+    let mut count = 0_usize;
+    let mut longest = 0;
+    reader.config_mut().check_end_names = false;
+    loop {
+        match reader.read_event() {
+            Ok(Event::Start(tag) | Event::Empty(tag)) => {
+                count += 1;
+                longest = longest.max(tag.len());
+            }
+            Ok(Event::Eof) | Err(_) => return count.saturating_mul(STYLE_BYTES + 2 * longest),
+            Ok(_) => {}
+        }
+    }
+}
+
+/// Whether a style shows numbers as percentages. A quoted or escaped sign is only a text beside the number.
+fn is_percent(style: &Style) -> bool {
+    let code = style.number_format.as_ref().map_or("", |format| &format.format_code);
+    code.split('"').step_by(2).any(|unquoted| unquoted.replace("\\%", "").contains('%'))
+}
+
+/// 0.17 as `17%`.
+fn percentage(fraction: f64) -> String {
+    // Moving the decimal point adds no error, as multiplying would.
+    let scientific = format!("{fraction:e}");
+    let moved = scientific.split_once('e').and_then(|(digits, exponent)| {
+        format!("{digits}e{}", exponent.parse::<i32>().ok()? + 2).parse().ok()
+    });
+    as_text(&DataRef::Float(moved.unwrap_or(fraction))) + "%"
+}
+
+/// A value as Excel writes it to CSV, without its format.
+fn as_text(value: &DataRef<'_>) -> String {
+    match value {
+        DataRef::Int(number) => number.to_string(),
+        DataRef::Float(number) if *number == 0.0 || (1e-20..1e20).contains(&number.abs()) => {
+            number.to_string()
+        }
+        DataRef::Float(number) => format!("{number:e}"),
+        DataRef::String(text) | DataRef::DurationIso(text) => text.clone(),
+        DataRef::SharedString(text) => (*text).to_owned(),
+        DataRef::Bool(is_true) => if *is_true { "TRUE" } else { "FALSE" }.to_owned(),
+        DataRef::DateTime(moment) => date(moment),
+        DataRef::DateTimeIso(text) => {
+            text.trim_end_matches('Z').trim_end_matches("T00:00:00").replacen('T', " ", 1)
+        }
+        DataRef::Error(error) => error.to_string(),
+        DataRef::Empty => String::new(),
+    }
+}
+
+/// As `2024-05-17`, `2024-05-17 13:05:00` or `13:05:00`.
+fn date(moment: &ExcelDateTime) -> String {
+    const DAY: u64 = 86_400;
+    // Excel counts in days, so most times are a little off a whole second. The cast saturates.
+    let seconds = (moment.as_f64().abs() * DAY as f64).round() as u64;
+    if moment.is_duration() || seconds < DAY {
+        return if moment.as_f64() < 0.0 { "-" } else { "" }.to_owned() + &time(seconds);
+    }
+    let (year, month, day, ..) = moment.to_ymd_hms_milli();
+    let day = format!("{year:04}-{month:02}-{day:02}");
+    // Rounding must not reach midnight of a day that has not begun.
+    let last = (moment.as_f64().abs() as u64).saturating_mul(DAY).saturating_add(DAY - 1);
+    match seconds.min(last) % DAY {
+        0 => day,
+        seconds => format!("{day} {}", time(seconds)),
+    }
+}
+
+fn time(seconds: u64) -> String {
+    format!("{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)
 }
