@@ -29,7 +29,7 @@ use crate::{
         remark::{Remark, others},
     },
     split::{
-        self, Sample,
+        self, FileHash, Sample,
         division::{Splitter, record::SplitRecord},
         interleave,
         photos::{MAX_PAIRS, Photos, in_two_classes},
@@ -154,12 +154,7 @@ pub(super) fn load(
     let pass = Pass { files: &files, workspace, reading, training_photos, max_bytes };
     let Decoded { findings, dims, tones } = pass.run(hints, &mut remarks, watch)?;
     let hashes = findings.hashes();
-    let mut samples = Vec::new();
-    for (row, (image, hash)) in images.iter().zip(&hashes).enumerate() {
-        let Some(hash) = hash else { continue };
-        let key = if has_test_split { &image.name[..] } else { hash };
-        samples.push(Sample { label: label_of(&set, image), key, row });
-    }
+    let samples = readable_samples(&set, &images, &hashes);
     let labels: BTreeSet<Label> = samples.iter().map(|image| image.label).collect();
     let lacks_class = images.iter().any(|image| !labels.contains(&label_of(&set, image)));
     let photos = Photos {
@@ -218,6 +213,21 @@ pub(super) fn load(
         .with_groups(groups)
         .with_conventions(conventions(tones, form, record, hints))
         .with_originals(PhotoFiles::new(files, workspace, findings, tones, rows)))
+}
+
+/// The images that have a hash. Their key is their name if the set has a test split, and otherwise that hash.
+fn readable_samples<'a>(
+    set: &Inventory,
+    images: &'a [ListedFile<()>],
+    hashes: &'a [Option<FileHash>],
+) -> Vec<Sample<'a>> {
+    let mut samples = Vec::new();
+    for (row, (image, hash)) in images.iter().zip(hashes).enumerate() {
+        let Some(hash) = hash else { continue };
+        let key = if set.has_test_split { &image.name[..] } else { hash };
+        samples.push(Sample { label: label_of(set, image), key, row });
+    }
+    samples
 }
 
 /// What a model needs in order to read further files alike.

@@ -316,16 +316,7 @@ impl Classes {
             return error_at(None, reason);
         }
         if count < least {
-            let Some(found) = names.first().map(|name| shown(name)) else {
-                return error_at(
-                    None,
-                    "no row has a label; fill it in, or choose another column (--target COLUMN)"
-                        .to_owned(),
-                );
-            };
-            let advice = if hints.is_federated { JOIN_ADVICE } else { "" };
-            let reason = format!("{least} classes or more are needed, and it has {found}{advice}");
-            return error_at(None, reason);
+            return error_at(None, too_few_classes(&names, least, hints));
         }
         let labels: BTreeMap<_, _> =
             names.iter().map(|name| composed(name)).zip(0..=Label::MAX).collect();
@@ -428,6 +419,15 @@ impl Naming {
         }
         name
     }
+}
+
+fn too_few_classes(names: &[String], least: usize, hints: &Hints) -> String {
+    let Some(only) = names.first() else {
+        return "no row has a label; fill it in, or choose another column (--target COLUMN)"
+            .to_owned();
+    };
+    let advice = if hints.is_federated { JOIN_ADVICE } else { "" };
+    format!("{least} classes or more are needed, and it has {}{advice}", shown(only))
 }
 
 /// Ends the refusal of too many classes, if they look like several labels.

@@ -117,10 +117,7 @@ fn labelled(
 ) -> Result<Inventory, DataError> {
     let (by_folders, seen) = walk::by_folders(tree, test_only, hints);
     let folders = judge(&seen, hints);
-    let must_be_listed = tree.medium() == Medium::EmbeddedImages
-        || hints.label.is_some()
-        || !hints.expects_classes();
-    let named = if must_be_listed { Some(LabelSource::List) } else { hints.labels };
+    let named = named_source(tree, hints);
     let are_classes = named.map_or(folders.may_be_classes(), LabelSource::are_folders);
     let is_settled = are_classes && !seen.has_list;
     let lacks_tests =
@@ -147,14 +144,13 @@ fn labelled(
     let may_be_listed = named == Some(LabelSource::List)
         || (named.is_none() && (!are_classes || lists.rival_the_folders()));
     *quantity = if may_be_listed { lists.quantity() } else { None };
-    let known = if test_only { &hints.classes[..] } else { &[] };
     let sources = Sources {
         folders,
         seen: &seen,
         folders_fail: by_folders.is_err(),
         lists: &lists,
         paths: &paths,
-        known,
+        known: if test_only { &hints.classes } else { &[] },
     };
     let choice = match named {
         _ if is_settled => Ok(Choice::Folders(None)),
@@ -190,6 +186,14 @@ fn labelled(
     set.is_listed = !lists.is_empty();
     set.columns = lists.subject_columns(&images.collect::<Vec<_>>());
     Ok(set)
+}
+
+/// What has to give the labels, if the user, the task or the format settles that.
+fn named_source(tree: &FileTree, hints: &Hints) -> Option<LabelSource> {
+    let must_be_listed = tree.medium() == Medium::EmbeddedImages
+        || hints.label.is_some()
+        || !hints.expects_classes();
+    if must_be_listed { Some(LabelSource::List) } else { hints.labels }
 }
 
 /// As where `val/` has all classes in one folder, and a list.

@@ -106,12 +106,8 @@ pub(super) fn tables(
         return Tables::of_documents(documents, reading, hints);
     }
     let expected = Expected::new(named, &reading.table, hints);
-    let open = |table: &Table, watch: &mut Watch<'_>| {
-        let sheet = Sheet::read(table, &expected, &reading.table, threshold, watch)?;
-        sheet.require_memory(ROW_BYTES).map(|()| sheet)
-    };
     let choice = contents.choose(reading.test_only)?;
-    let sheet = open(&choice.first, watch)?;
+    let sheet = open(&choice.first, &expected, reading, threshold, watch)?;
     if sheet.names().len() < 2 {
         let reason = "it has only one column; separate the cells with commas, semicolons or tabs";
         return Err(sheet.error_at(None, None, reason.to_owned()));
@@ -121,7 +117,7 @@ pub(super) fn tables(
     let reads_tests = hints.behaviour().reads_more_table_formats || !choice.are_doubtful;
     let test_tables = if reads_tests { &choice.tests[..] } else { &[] };
     for table in test_tables {
-        match open(table, &mut |_, _| {}) {
+        match open(table, &expected, reading, threshold, &mut |_, _| {}) {
             Err(error) if choice.are_doubtful => {
                 remarks.push(Remark::Other(format!("not tested on {error}")))
             }
@@ -164,17 +160,26 @@ pub(super) fn tables(
         }
     }
     remarks.extend(mark_warning(&filter.marks, &labels));
-    remarks.extend(
-        contents.account(&Vec::from_iter(
-            test.iter().map(|test| test.sheet.file()).chain([sheet.file()]),
-        )),
-    );
+    let used = Vec::from_iter(test.iter().map(|test| test.sheet.file()).chain([sheet.file()]));
+    remarks.extend(contents.account(&used));
     if test.is_none() || !reading.test_only {
         sheet.read_numbers(watch);
     }
     let first = LabelledRows::new(sheet, target.column, filter, target.unused, hints)?;
     let tables = Tables::new(first, test, reading, remarks);
     Ok(Tables { is_test: tables.is_test || choice.is_test, label_remarks, ..tables })
+}
+
+fn open(
+    table: &Table,
+    expected: &Expected,
+    reading: &Reading,
+    threshold: Threshold,
+    watch: &mut Watch<'_>,
+) -> Result<Sheet, DataError> {
+    let sheet = Sheet::read(table, expected, &reading.table, threshold, watch)?;
+    sheet.require_memory(ROW_BYTES)?;
+    Ok(sheet)
 }
 
 /// Whether the label column has names, for which a word such as `unknown` may stand in.
