@@ -1,7 +1,7 @@
 //! A table's inputs in a manifest and in a spec, for `#[serde(with)]`. The many of a text are one entry.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Column, MAX_FEATURES, MAX_NAME_BYTES, MAX_TEXT_COLUMNS, numbers_in};
 

@@ -7,7 +7,6 @@ pub(crate) mod names;
 pub(crate) mod splits;
 pub(crate) mod targets;
 pub(crate) mod vocabulary;
-pub(crate) mod word_vote;
 
 /// The number of a class, from 0.
 pub type Label = u16;

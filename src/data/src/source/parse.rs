@@ -10,7 +10,7 @@ use crate::{
     contents::{holds_arrays, holds_documents, holds_table},
     digits::VERSION,
     error::DataError,
-    file_type::{self, GZIP, TAR, ZIP, has_ending, of_file},
+    file_type::{GZIP, TAR, ZIP, has_ending, of_file},
 };
 
 impl Source {

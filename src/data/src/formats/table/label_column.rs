@@ -15,12 +15,11 @@ use crate::{
     column::Column,
     error::DataError,
     label::{
-        columns::{OneHot, bit},
+        columns::{OneHot, agreement, bit},
         names::{MANY_LABELS, quantity_refusal},
         splits::{Split, SplitColumn},
         targets::Task,
         vocabulary::{is_id, is_missing, label_rank, loose_name, may_name_label, most_frequent},
-        word_vote::agreement,
     },
     source::{
         hints::{Hints, TextColumns},

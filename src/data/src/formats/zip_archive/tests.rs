@@ -83,7 +83,7 @@ fn a_wrapped_count_that_cannot_be_corrected_is_refused() {
 #[test]
 fn too_many_entries_are_refused_by_the_end_record() {
     let mut bytes = [HEADER, &[0; 42]].concat();
-    directory::append_zip64(&mut bytes, 0, MAX_ENTRIES as u64 + 1);
+    append_zip64(&mut bytes, 0, MAX_ENTRIES as u64 + 1);
     let mut file = tempfile::tempfile().unwrap();
     file.write_all(&bytes).unwrap();
     let error = open(file).unwrap_err().to_string();

@@ -10,7 +10,7 @@ use crate::{
     column::{Column, MAX_NAME_BYTES, MAX_TEXT_COLUMNS},
     error::DataError,
     formats::table::rows::LabelledRows,
-    label::word_vote::agreement,
+    label::columns::agreement,
     source::{
         choices::GroupBy,
         hints::{Hints, TextColumns},
