@@ -226,6 +226,11 @@ impl DataError {
         self
     }
 
+    /// An error whose `reason` names the problem and its fix.
+    pub(crate) fn refused(file: &Path, reason: String) -> Self {
+        Self::Table { file: file.to_owned(), place: String::new(), reason }
+    }
+
     /// The error for a path that should be a folder.
     pub(crate) fn no_folder(path: &Path, way: &'static str) -> Self {
         let path = path.to_owned();

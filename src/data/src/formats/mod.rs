@@ -120,7 +120,7 @@ impl Source {
              list of their targets",
             task.name()
         );
-        Err(DataError::Table { file: self.to_string().into(), place: String::new(), reason })
+        Err(DataError::refused(self.to_string().as_ref(), reason))
     }
 }
 

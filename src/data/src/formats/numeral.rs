@@ -153,16 +153,20 @@ fn is_currency(sign: char) -> bool {
 }
 
 fn is_prefix(text: &str) -> bool {
-    let is_country =
-        |letters: &str| letters.len() <= 3 && letters.bytes().all(|byte| byte.is_ascii_uppercase());
     text.is_empty()
         || text.strip_suffix(is_currency).is_some_and(is_country)
         || PREFIXES.split(' ').any(|known| known == text.trim_end_matches('.'))
 }
 
+fn is_country(letters: &str) -> bool {
+    letters.len() <= 3 && letters.bytes().all(|byte| byte.is_ascii_uppercase())
+}
+
+fn begins_unit(letter: char) -> bool {
+    letter.is_alphabetic() || is_currency(letter) || "%％‰°℃℉/".contains(letter)
+}
+
 fn is_suffix(text: &str) -> bool {
-    let begins_unit =
-        |letter: char| letter.is_alphabetic() || is_currency(letter) || "%％‰°℃℉/".contains(letter);
     // The only digit in a unit is a power, as in m2.
     let letters = text
         .strip_suffix(['2', '3'])

@@ -177,13 +177,12 @@ impl Collector {
         if self.labels.is_empty() {
             return Err(format!("no sample has a label; fill some in, or {OTHER_COLUMN}"));
         }
-        let is_fraction =
-            |name: &String| name.parse().is_ok_and(|number: f64| number.fract() > 0.0);
+        let fractions = self
+            .names
+            .keys()
+            .filter(|name| name.parse().is_ok_and(|number: f64| number.fract() > 0.0));
         let are_single = self.ends.windows(2).all(|ends| ends[1] - ends[0] <= 1);
-        if !test_only
-            && are_single
-            && self.names.keys().filter(|name| is_fraction(name)).count() * 2 > self.names.len()
-        {
+        if !test_only && are_single && fractions.count() * 2 > self.names.len() {
             return Err(format!(
                 "the labels are fractions; learn them as a number (--task regression), or {OTHER_COLUMN}"
             ));

@@ -37,9 +37,10 @@ impl Split {
 
 /// `train` of `traindata` or `testimages`.
 fn without_container(word: &str) -> &str {
-    let is_followed =
-        |start: &&str| word.strip_prefix(start).is_some_and(|rest| has_word(CONTAINERS, rest));
-    TRAIN_NAMES.into_iter().chain(TEST_NAMES).find(is_followed).unwrap_or(word)
+    let mut starts = TRAIN_NAMES.into_iter().chain(TEST_NAMES);
+    starts
+        .find(|start| word.strip_prefix(start).is_some_and(|rest| has_word(CONTAINERS, rest)))
+        .unwrap_or(word)
 }
 
 /// Whether a folder's name says nothing about the class of its images.

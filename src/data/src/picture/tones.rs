@@ -193,7 +193,7 @@ impl Converter {
         });
         let shift = self.tones.bits().clamp(8, 16) - 8;
         // The casts saturate.
-        let byte = |(value, channel): (f64, usize)| {
+        let bytes = values.map(|(value, channel)| {
             let wide = (value * to_wide) as u16;
             if channel >= colours {
                 return (wide >> 8) as u8;
@@ -207,8 +207,8 @@ impl Converter {
                 }
                 None => u8::try_from(wide >> shift).unwrap_or(u8::MAX),
             }
-        };
-        values.map(byte).collect()
+        });
+        bytes.collect()
     }
 
     /// The pixels as they look on the ground, without their alpha channel.

@@ -26,10 +26,14 @@ impl Levels {
         let Dims { height, columns, .. } = dims;
         let grey: Vec<u8> =
             dims.grey(pixels, height, columns).into_iter().map(|level| level as u8).collect();
-        let is_edge = |at: &usize| {
-            [0, height - 1].contains(&(at / columns)) || [0, columns - 1].contains(&(at % columns))
-        };
-        let mut edge: Vec<u8> = (0..grey.len()).filter(is_edge).map(|at| grey[at]).collect();
+        let mut edge = Vec::new();
+        for (at, level) in grey.iter().enumerate() {
+            if [0, height - 1].contains(&(at / columns))
+                || [0, columns - 1].contains(&(at % columns))
+            {
+                edge.push(*level);
+            }
+        }
         edge.sort_unstable();
         let (darkest, lightest) = grey
             .iter()
@@ -63,9 +67,10 @@ impl Background {
         if dims.height.min(dims.columns) < MIN_SIDE || have_colours(dims, classes) {
             return Self::Varied;
         }
-        let levels =
-            |class: &Vec<&[u8]>| class.iter().map(|image| Levels::of(dims, image)).collect();
-        let classes: Vec<Vec<Levels>> = classes.iter().map(levels).collect();
+        let classes: Vec<Vec<Levels>> = classes
+            .iter()
+            .map(|class| class.iter().map(|image| Levels::of(dims, image)).collect())
+            .collect();
         let mut papers: Vec<u8> = classes.iter().flatten().map(|levels| levels.edge[1]).collect();
         papers.sort_unstable();
         let Some(&paper) = papers.get(papers.len() / 2) else { return Self::Varied };

@@ -19,9 +19,11 @@ pub(super) fn matters(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
     let least = if classes.len() > 20 { 90 } else { 75 };
     // Each kind of feature is judged alone, or the noise of one would drown another.
     [by_position, by_patterns, by_edges].into_iter().any(|asymmetry| {
-        let asymmetries =
-            |class: &[&[u8]]| class.iter().map(|image| asymmetry(dims, image)).collect::<Vec<_>>();
-        classes.iter().filter(|class| is_handed(&asymmetries(class), least)).take(2).count() == 2
+        let handed = classes.iter().filter(|class| {
+            let asymmetries = Vec::from_iter(class.iter().map(|image| asymmetry(dims, image)));
+            is_handed(&asymmetries, least)
+        });
+        handed.take(2).count() == 2
     })
 }
 
@@ -62,13 +64,16 @@ fn by_patterns(dims: Dims, image: &[u8]) -> Asymmetry {
         let rows = side.min(dims.height);
         let columns = side.min(dims.columns);
         let counts = patterns(&dims.grey(image, rows, columns), rows, columns);
-        let mirrored =
-            |pattern: usize| pattern & 0o222 | (pattern & 0o111) << 2 | (pattern & 0o444) >> 2;
         signs.extend(
             (0..counts.len()).map(|pattern| (counts[pattern] - counts[mirrored(pattern)]).signum()),
         );
     }
     signs
+}
+
+/// The mirror image of a pattern of 3 x 3 bits.
+fn mirrored(pattern: usize) -> usize {
+    pattern & 0o222 | (pattern & 0o111) << 2 | (pattern & 0o444) >> 2
 }
 
 fn by_edges(dims: Dims, image: &[u8]) -> Asymmetry {

@@ -45,34 +45,39 @@ pub(crate) fn row_leak_warning(
     hints: &Hints,
 ) -> Option<Remark> {
     let train = &splits[0];
-    let ends = Column::grouped(inputs).scan(0, |end, column| {
-        *end += column.len();
-        Some((*end - column.len()..*end, column[0].text.is_none()))
-    });
-    let is_measured = |(column, is_numeric): &(Range<usize>, bool)| {
-        let mut values = BTreeSet::new();
-        *is_numeric
-            && (0..train.count().min(MAX_ROWS)).any(|row| {
-                values.insert(level(train.read([row]).row(0), column)) && values.len() >= MIN_VALUES
-            })
-    };
-    let measured: Vec<Range<usize>> = ends.filter(is_measured).map(|(column, _)| column).collect();
+    let mut measured = Vec::new();
+    let mut end = 0;
+    for column in Column::grouped(inputs) {
+        let bytes = end..end + column.len();
+        end = bytes.end;
+        if column[0].text.is_none() && is_varied(train, &bytes) {
+            measured.push(bytes);
+        }
+    }
     if measured.len() < 2 {
         return None;
     }
-    let features =
-        |row: &[u8]| measured.iter().map(|column| level(row, column)).collect::<Vec<u8>>();
     // Values are rounded, so equal ones may be a step apart.
     let distance = |a: &Vec<u8>, b: &Vec<u8>| {
         a.iter().zip(b).map(|(a, b)| 1 + u64::from(a.abs_diff(*b)).pow(2)).sum()
     };
     // With few inputs, wide gaps come by chance.
     let factor = 3 + 16 / measured.len() as u64;
-    let examined = Examined::of(splits, features)?;
+    let examined = Examined::of(splits, |row| {
+        measured.iter().map(|column| level(row, column)).collect::<Vec<u8>>()
+    })?;
     let copied = examined.percent(distance, |sorted| has_gap(sorted, factor));
     let percent = if copied >= 40 { copied } else { examined.percent_in_islands(distance)? };
     let advice = "name related rows in a column `group`, or give train.csv and test.csv";
     Some(warning(percent, "rows", advice, "Name related rows in a column `group`", hints))
+}
+
+/// Whether a column has enough different values to be a measurement.
+fn is_varied(train: &Split, column: &Range<usize>) -> bool {
+    let mut values = BTreeSet::new();
+    (0..train.count().min(MAX_ROWS)).any(|row| {
+        values.insert(level(train.read([row]).row(0), column)) && values.len() >= MIN_VALUES
+    })
 }
 
 /// The mean of a column's inputs. For ramps, that is the rank of its number.

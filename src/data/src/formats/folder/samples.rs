@@ -80,10 +80,8 @@ pub(super) fn list(
     }
     let (names, targets) = match &set.target {
         Some(target) => {
-            let refused =
-                |reason| DataError::Table { file: path.clone(), place: String::new(), reason };
-            let (names, targets) =
-                collect(target, &set.classes, &images, reading).map_err(refused)?;
+            let (names, targets) = collect(target, &set.classes, &images, reading)
+                .map_err(|reason| DataError::refused(&path, reason))?;
             (names, Some(targets))
         }
         None => (set.classes.clone(), None),
@@ -172,9 +170,10 @@ pub(super) fn load(
     let own_split = has_test_split.then_some(train_count);
     let divided =
         dims.map(|_| divide(samples.clone(), &photos, own_split, reading, hints, &mut remarks));
-    let refused = |reason| DataError::Table { file: root.clone(), place: String::new(), reason };
-    let Divided { splits, groups, record, is_usable } =
-        divided.transpose().map_err(refused)?.unwrap_or_default();
+    let Divided { splits, groups, record, is_usable } = divided
+        .transpose()
+        .map_err(|reason| DataError::refused(&root, reason))?
+        .unwrap_or_default();
     let path = |row: usize| path_of(&set, usize::from(row >= train_count), &images[row]);
     remarks.extend(others(in_two_classes(&hashes, |row| images[row].class, path, hints)));
     remarks.extend(others(unusable(&root, &findings, path, lacks_class || !is_usable)?));

@@ -243,20 +243,18 @@ impl<'a> Walk<'a> {
         let may_lack_labels = self.behaviour.finds_unlabelled
             && hints.labels != Some(LabelSource::Folders)
             && (!tested.is_empty() || self.tree.medium().has_texts());
-        let lacks_labels = |Member { entry, .. }: &mut Member| {
-            let name = String::from_utf8_lossy(&entry.name).into_owned();
-            let is_named = (name == UNSURE_FOLDER && self.behaviour.skips_unsure_folder)
-                || (may_lack_labels
-                    && has_word(UNLABELLED, &words(&name).concat())
-                    && !tested.contains(&entry.name));
-            entry.kind == Kind::Folder && is_named && !hints.classes.contains(&name)
-        };
-        let found = Vec::from_iter(
-            splits
-                .iter_mut()
-                .flat_map(|members| members.extract_if(.., lacks_labels))
-                .map(|member| member.entry.name),
-        );
+        let mut found = Vec::new();
+        for members in splits {
+            let unlabelled = members.extract_if(.., |Member { entry, .. }| {
+                let name = String::from_utf8_lossy(&entry.name).into_owned();
+                let is_named = (name == UNSURE_FOLDER && self.behaviour.skips_unsure_folder)
+                    || (may_lack_labels
+                        && has_word(UNLABELLED, &words(&name).concat())
+                        && !tested.contains(&entry.name));
+                entry.kind == Kind::Folder && is_named && !hints.classes.contains(&name)
+            });
+            found.extend(unlabelled.map(|member| member.entry.name));
+        }
         for name in &found {
             self.leave_out(name, Kind::Folder);
         }
@@ -318,9 +316,10 @@ impl<'a> Walk<'a> {
     ) -> Result<SplitFiles, DataError> {
         let mut classes = Vec::new();
         let mut images = Vec::new();
-        let is_class =
-            |Member { entry, .. }: &Member| entry.kind == Kind::Folder && !is_ignored(&entry.name);
-        let (folders, strays): (Vec<_>, Vec<_>) = members.into_iter().partition(is_class);
+        let (folders, strays): (Vec<_>, Vec<_>) =
+            members.into_iter().partition(|Member { entry, .. }| {
+                entry.kind == Kind::Folder && !is_ignored(&entry.name)
+            });
         for Member { entry, .. } in &strays {
             self.leave_out(&entry.name, entry.kind);
         }

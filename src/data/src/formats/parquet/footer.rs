@@ -27,6 +27,9 @@ const MAX_FOOTER: usize = 64 << 20;
 /// Bytes of Hugging Face's or pandas' description of the columns.
 const MAX_FEATURES: usize = 4 << 20;
 
+const CUT: &str = "it lacks the end of a Parquet file, so it is cut short; download it again";
+const ENCRYPTED: &str = "it is an encrypted Parquet file; write it again without encryption";
+
 /// The pages of one column in one row group.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Chunk {
@@ -52,23 +55,19 @@ pub(super) struct Footer {
 }
 
 pub(super) fn read(source: &Source) -> io::Result<Footer> {
-    let cut =
-        || invalid("it lacks the end of a Parquet file, so it is cut short; download it again");
-    let encrypted =
-        || invalid("it is an encrypted Parquet file; write it again without encryption");
-    let end = source.length().checked_sub(TAIL as u64).ok_or_else(cut)?;
+    let end = source.length().checked_sub(TAIL as u64).ok_or_else(|| invalid(CUT))?;
     let tail = source.read(end, TAIL)?;
     let length = match tail.split_first_chunk() {
         Some((length, MAGIC)) => u32::from_le_bytes(*length) as usize,
-        Some((_, ENCRYPTED_MAGIC)) => return Err(encrypted()),
-        _ => return Err(cut()),
+        Some((_, ENCRYPTED_MAGIC)) => return Err(invalid(ENCRYPTED)),
+        _ => return Err(invalid(CUT)),
     };
     ensure(length as u64 <= end)?;
     at_most(length, MAX_FOOTER, "bytes in its footer", "write it with larger row groups")?;
     let bytes = source.read(end - length as u64, length)?;
     let footer = Fields::read(&mut &bytes[..])?;
     if footer.has(8) {
-        return Err(encrypted());
+        return Err(invalid(ENCRYPTED));
     }
     let fields = read_schema(&mut footer.children(2))?;
     let leaves: usize = fields.iter().map(|field| field.leaves.len()).sum();
@@ -252,19 +251,24 @@ fn kind(element: &Fields, physical: Type, width: usize) -> Kind {
     }
 }
 
-fn integer_kind(logical: &Fields, converted: Option<i64>) -> Kind {
-    const MILLIS: i64 = 1_000_000;
-    const MICROS: i64 = 1_000;
-    let unit = |id| match logical.child(id).child(2) {
+const MILLIS: i64 = 1_000_000;
+const MICROS: i64 = 1_000;
+
+/// The nanoseconds in the unit of the logical type `id`.
+fn time_unit(logical: &Fields, id: usize) -> i64 {
+    match logical.child(id).child(2) {
         unit if unit.has(1) => MILLIS,
         unit if unit.has(2) => MICROS,
         _ => 1,
-    };
+    }
+}
+
+fn integer_kind(logical: &Fields, converted: Option<i64>) -> Kind {
     let is_utc = logical.child(8).number(1) == Some(1);
     match converted {
         _ if logical.has(6) => Kind::Date,
-        _ if logical.has(7) => Kind::Time { unit: unit(7) },
-        _ if logical.has(8) => Kind::Timestamp { unit: unit(8), is_utc },
+        _ if logical.has(7) => Kind::Time { unit: time_unit(logical, 7) },
+        _ if logical.has(8) => Kind::Timestamp { unit: time_unit(logical, 8), is_utc },
         _ if logical.child(10).number(2) == Some(0) => Kind::Unsigned,
         _ if logical.has(11) => Kind::Null,
         Some(6) => Kind::Date,

@@ -45,11 +45,7 @@ pub(crate) fn is_parquet_file(path: &Path) -> bool {
 
 /// The errors of this module already say what to do.
 pub(crate) fn refusal(file: &Path) -> impl Fn(io::Error) -> DataError {
-    |error| DataError::Table {
-        file: file.to_owned(),
-        place: String::new(),
-        reason: error.to_string(),
-    }
+    |error| DataError::refused(file, error.to_string())
 }
 
 #[derive(Debug)]

@@ -418,12 +418,14 @@ fn is_corner(sheet: &Sheet, column: usize) -> bool {
 /// Whether a column has texts or whole numbers that repeat.
 fn holds_classes(sheet: &Sheet, column: usize) -> bool {
     let texts = sheet.as_cells().values(column);
-    // Asking for a number parses the whole table, which may yet be refused for its size.
-    let is_plain = |text: &&str| {
+    if !(2..=sheet.rows() / 2).contains(&texts.len()) {
+        return false;
+    }
+    let are_plain = texts.iter().all(|text| {
         text.bytes().all(|byte| byte.is_ascii_digit()) || !text.contains(char::is_numeric)
-    };
-    (2..=sheet.rows() / 2).contains(&texts.len())
-        && (texts.iter().all(is_plain) || sheet.has_whole_numbers(column))
+    });
+    // Asking for a number parses the whole table, which may yet be refused for its size.
+    are_plain || sheet.has_whole_numbers(column)
 }
 
 /// Whether a column has hundreds of different numbers that do not just number classes.

@@ -226,9 +226,10 @@ fn hashes(
     is_by_value: impl Fn(usize) -> bool + Sync,
 ) -> Vec<(Hash, usize)> {
     let batches: Vec<_> = rows.chunks(BATCH).collect();
-    let is_hashed =
-        |column: &usize| targets.is_none_or(|targets| !targets.columns.contains(column));
-    let columns = Vec::from_iter((0..sheet.names().len()).filter(is_hashed));
+    let mut columns = Vec::from_iter(0..sheet.names().len());
+    if let Some(targets) = targets {
+        columns.retain(|column| !targets.columns.contains(column));
+    }
     let of_batch = |batch: usize| -> Vec<(Hash, usize)> {
         let mut bytes = Vec::new();
         let mut hashes = Vec::with_capacity(batches[batch].len());

@@ -142,7 +142,7 @@ impl FileTree {
 
     /// An error whose `reason` also says what to do.
     pub(crate) fn choice_error(&self, reason: String) -> DataError {
-        DataError::Table { file: self.path.clone(), place: String::new(), reason }
+        DataError::refused(&self.path, reason)
     }
 
     pub(crate) fn layout_error(&self, reason: String) -> DataError {

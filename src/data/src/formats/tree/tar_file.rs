@@ -73,9 +73,10 @@ pub(super) fn open(path: &Path, mut max_images: usize) -> Result<Archive, DataEr
     let mut index = Index::new();
     let has_trailing_bytes = scan(path, length, |position, entry| {
         let name = entry.path_bytes();
-        let is_hidden =
-            || name.split(|byte| *byte == b'/').any(|part| part != b"." && is_ignored(part));
-        max_images -= usize::from(is_photo(&name) && !is_hidden());
+        let mut parts = name.split(|byte| *byte == b'/');
+        if is_photo(&name) && !parts.any(|part| part != b"." && is_ignored(part)) {
+            max_images -= 1;
+        }
         add_entry(&mut index, position, entry).map(|()| max_images > 0)
     })?;
     let path = path.to_owned();

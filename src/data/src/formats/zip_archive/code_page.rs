@@ -162,17 +162,18 @@ impl Words {
             detector.feed(&[word, &b" "[..]].concat(), false);
         }
         let detected = detector.guess(None, Utf8Detection::Deny);
-        let cost = |page: &CodePage| {
-            let texts: Vec<_> = self.0.iter().map(|word| page.decode(word)).collect();
-            let hits = texts.iter().filter(|text| known.iter().any(|name| name == *text)).count();
-            let has_vote = matches!((page.table, page.script), (Table::Web(encoding), Script::Wide(_)) if encoding == detected);
-            page.cost(&texts)
-                - USUAL * i64::from(matches!(page.script, Script::Latin(WESTERN)))
-                - KNOWN * hits as i64
-                - VOTE * i64::from(has_vote)
-        };
         let pages = pages();
-        pages.into_iter().min_by_key(cost).unwrap_or(pages[0])
+        pages.into_iter().min_by_key(|page| self.cost(page, known, detected)).unwrap_or(pages[0])
+    }
+
+    fn cost(&self, page: &CodePage, known: &[String], detected: &Encoding) -> i64 {
+        let texts: Vec<_> = self.0.iter().map(|word| page.decode(word)).collect();
+        let hits = texts.iter().filter(|text| known.iter().any(|name| name == *text)).count();
+        let has_vote = matches!((page.table, page.script), (Table::Web(encoding), Script::Wide(_)) if encoding == detected);
+        page.cost(&texts)
+            - USUAL * i64::from(matches!(page.script, Script::Latin(WESTERN)))
+            - KNOWN * hits as i64
+            - VOTE * i64::from(has_vote)
     }
 }
 

@@ -115,10 +115,11 @@ pub(crate) fn join_similar(
         }
     }
     // The least position would send large groups to the test split.
-    let rank = |identity: &Identity| identity.position.swap_bytes();
     let mut leaders = identities[..roots.len()].to_vec();
     for (identity, root) in identities.iter().zip(&roots) {
-        leaders[*root] = std::cmp::min_by_key(leaders[*root], *identity, rank);
+        leaders[*root] = std::cmp::min_by_key(leaders[*root], *identity, |identity| {
+            identity.position.swap_bytes()
+        });
     }
     for (identity, root) in identities.iter_mut().zip(roots) {
         identity.group = leaders[root].position;

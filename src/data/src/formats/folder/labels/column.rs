@@ -138,9 +138,11 @@ impl Rows<'_> {
         }
         // Of a class's number and its name, the name tells more.
         let named = others.iter().copied().filter(|at| list_rank(&self.header[*at]).is_some());
-        let is_text =
-            |at: &usize| self.table.column(*at).any(|cell| cell.contains(char::is_alphabetic));
-        let mut twins = candidates.iter().copied().chain(named).filter(is_text);
+        let mut twins = candidates
+            .iter()
+            .copied()
+            .chain(named)
+            .filter(|at| self.table.column(*at).any(|cell| cell.contains(char::is_alphabetic)));
         self.single(
             twins.find(|at| self.table.are_alike(first, *at)).unwrap_or(first),
             best.is_some(),
@@ -159,8 +161,10 @@ impl Rows<'_> {
         let name = format!("the column {}", self.title(column));
         let error = if is_certain { LabelError::Unusable } else { LabelError::Unclear };
         let marks = unlabelled_marks(&self.table.values(column), self.hints);
-        let label = |cell| if marks.contains(&cell) { String::new() } else { plain(cell) };
-        let labels: Vec<String> = self.table.column(column).map(label).collect();
+        let mut labels = Vec::new();
+        for cell in self.table.column(column) {
+            labels.push(if marks.contains(&cell) { String::new() } else { plain(cell) });
+        }
         let values: BTreeSet<&str> = labels.iter().map(String::as_str).collect();
         if let Some(odd) = values.iter().find(|value| is_quantity(value) || value.len() > MAX_LABEL)
         {
@@ -283,8 +287,8 @@ impl Rows<'_> {
                 self.title(column)
             )));
         }
-        let target = |row| self.number_at(row, column).map(SampleTarget::Number);
-        Ok(self.single_column(column, self.cells(target), TargetForm::Number))
+        let cells = self.cells(|row| self.number_at(row, column).map(SampleTarget::Number));
+        Ok(self.single_column(column, cells, TargetForm::Number))
     }
 
     /// The quantity in a list that has no classes, if its column is clearly meant to be learnt.
@@ -322,11 +326,10 @@ impl Rows<'_> {
         // Roboflow has this column for images without a label.
         flags.retain(|column| self.header[*column] != "Unlabeled");
         others.retain(|column| !self.is_id(*column));
-        let is_named =
-            |column: &usize| list_rank(&self.header[*column]).is_some_and(|rank| rank <= 1);
-        if (flags.len() > 1 && !others.iter().any(is_named))
-            || (flags.len() == 1 && others.is_empty())
-        {
+        let has_named = others
+            .iter()
+            .any(|column| list_rank(&self.header[*column]).is_some_and(|rank| rank <= 1));
+        if (flags.len() > 1 && !has_named) || (flags.len() == 1 && others.is_empty()) {
             return Ok(self.flags(flags));
         }
         Ok(self.joined(self.only(others, "the labels")?))

@@ -227,12 +227,6 @@ fn check_split(
 
 /// The column that `--group-by` names, or else those that are named like a subject or an id, or that settle the `labels`.
 fn subject_columns(rows: &Rows<'_>, labels: &[String]) -> Vec<ListColumn> {
-    let classes = BTreeSet::from_iter(labels).len();
-    let settles = |at| {
-        let (groups, are_settled) =
-            settled_groups(rows.table.column(at).zip(labels.iter().map(String::as_str)));
-        are_settled && groups > classes && groups * 2 <= labels.len()
-    };
     let (named, others): (Vec<_>, Vec<_>) =
         rows.header.iter().enumerate().partition(|(_, name)| is_subject(name) || is_id(name));
     let mut columns = Vec::new();
@@ -242,7 +236,11 @@ fn subject_columns(rows: &Rows<'_>, labels: &[String]) -> Vec<ListColumn> {
         let is_id = is_id(name);
         let is_wanted = match &rows.hints.group_by {
             Some(asked) => folded(&asked.to_string()) == folded(name),
-            None => at != rows.names && !name.is_empty() && (is_subject || is_id || settles(at)),
+            None => {
+                at != rows.names
+                    && !name.is_empty()
+                    && (is_subject || is_id || has_subjects(rows, at, labels))
+            }
         };
         if is_wanted {
             let cells =
@@ -259,6 +257,13 @@ fn subject_columns(rows: &Rows<'_>, labels: &[String]) -> Vec<ListColumn> {
         }
     }
     columns
+}
+
+/// Whether the cells of a column form groups within the classes.
+fn has_subjects(rows: &Rows<'_>, column: usize, labels: &[String]) -> bool {
+    let (groups, are_settled) =
+        settled_groups(rows.table.column(column).zip(labels.iter().map(String::as_str)));
+    are_settled && groups * 2 <= labels.len() && groups > BTreeSet::from_iter(labels).len()
 }
 
 fn names_folders(rows: &Rows<'_>, entries: &[Entry], finder: &Finder<'_>) -> bool {

@@ -110,9 +110,10 @@ impl<'a> Finder<'a> {
 
     /// The images that `named` may be. `beside` is its path from the folder of the list.
     fn candidates(&self, named: &Path, beside: &Path) -> Option<&Vec<usize>> {
-        let exists =
-            |key: &String| folders_of(key).is_some_and(|folder| self.folders.contains(folder));
-        let least = keys(named).iter().rposition(exists).unwrap_or(0);
+        let least = keys(named)
+            .iter()
+            .rposition(|key| folders_of(key).is_some_and(|folder| self.folders.contains(folder)))
+            .unwrap_or(0);
         let ends = [beside, named].into_iter().filter_map(|path| self.longest_end(path));
         match ends.max_by_key(|(depth, _)| *depth) {
             Some((depth, images)) => (depth >= least).then_some(images),

@@ -162,15 +162,15 @@ impl Finder<'_> {
             self.test_split(entries, &classes)
         });
         let are_dates = folders(&inner).all(is_date);
-        let is_rival = |folder: &&Entry| {
+        let is_certain =
+            !self.hints.behaviour().finds_splits_by_content || (test.is_some() && !are_dates);
+        let rivals = folders(entries).filter(|folder| {
             folder.name != train.name
                 && !is_extra(folder)
                 && self.has_images(folder, MAX_NESTED)
                 && (are_dates || !share_folders(&self.list(folder), &inner))
-        };
-        let is_certain =
-            !self.hints.behaviour().finds_splits_by_content || (test.is_some() && !are_dates);
-        let rivals = if is_certain { 0 } else { folders(entries).filter(is_rival).take(2).count() };
+        });
+        let rivals = if is_certain { 0 } else { rivals.take(2).count() };
         if classes == 0 || rivals == 2 || (rivals == 1 && (are_dates || classes == 1)) {
             return None;
         }

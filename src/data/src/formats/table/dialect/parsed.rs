@@ -188,7 +188,7 @@ fn too_large(file: &Path, most: &str) -> DataError {
 }
 
 pub(crate) fn refused(file: &Path, reason: impl Into<String>) -> DataError {
-    DataError::Table { file: file.to_owned(), place: String::new(), reason: reason.into() }
+    DataError::refused(file, reason.into())
 }
 
 pub(crate) fn refused_at(file: &Path, line: usize, reason: impl Into<String>) -> DataError {

@@ -335,12 +335,11 @@ impl<'a> Cursor<'a> {
                 quoted = Cow::Borrowed(cell);
                 if memchr3(self.syntax.quote, b'\n', b'\r', cell.as_bytes()).is_some() {
                     let breaks = cell.matches(['\n', '\r']).count() - cell.matches("\r\n").count();
-                    let is_row = |line: &str| {
-                        line.split(char::from(self.syntax.separator)).count() == self.syntax.width
-                    };
+                    let Syntax { separator, width, .. } = self.syntax;
+                    let mut lines = cell.lines().take(breaks).skip(1);
                     if breaks >= SUSPECT_LINES
-                        && self.syntax.width > 1
-                        && cell.lines().take(breaks).skip(1).all(is_row)
+                        && width > 1
+                        && lines.all(|line| line.split(char::from(separator)).count() == width)
                     {
                         self.quotes.suspect.get_or_insert(self.line);
                     }

@@ -2,10 +2,7 @@
 //!
 //! Rule: earlier answers in a folder are never asked about.
 
-use std::{
-    io::BufRead,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 use super::{
     choice::Contents,
@@ -122,12 +119,12 @@ impl Finder<'_> {
     }
 
     fn is_output(&self, file: &TableFile) -> bool {
-        let has_answers =
-            |input: &mut dyn BufRead| input.fill_buf().is_ok_and(Spreadsheet::has_answers);
         // Opening each file of an archive would take long, and answers are not written there.
-        file.path().canonicalize().is_ok_and(|path| {
-            Some(path) == self.out || file.stream(has_answers).is_ok_and(|has| has)
-        })
+        let Ok(path) = file.path().canonicalize() else { return false };
+        Some(path) == self.out
+            || file
+                .stream(|input| input.fill_buf().is_ok_and(Spreadsheet::has_answers))
+                .unwrap_or(false)
     }
 
     /// A table to test on comes first.

@@ -152,9 +152,9 @@ impl<'a> Grid<'a> {
 
     /// The positions in `columns` of those that have a cell stored as a number.
     pub(super) fn numeric(&self, columns: &[usize]) -> BTreeSet<usize> {
-        let is_numeric =
-            |at: &usize| self.columns.get(columns[*at]).is_some_and(|column| column.has_number);
-        (0..columns.len()).filter(is_numeric).collect()
+        (0..columns.len())
+            .filter(|at| self.columns.get(columns[*at]).is_some_and(|column| column.has_number))
+            .collect()
     }
 
     /// The cells of each row, with its line.

@@ -310,14 +310,14 @@ impl LongFile {
                 parquet_rows::each_block(path, &parquet, &mut rows, self.block_bytes, &mut each)?;
                 continue;
             }
-            let read = |input: &mut dyn BufRead| {
+            let read = file.stream(|input| {
                 let mut blocks = Blocks::new(path, input, &self.expected, self.block_bytes)?;
                 while let Some(block) = blocks.next_block()? {
                     each(block)?;
                 }
                 Ok::<_, E>(())
-            };
-            file.stream(read).map_err(unreadable(path))??;
+            });
+            read.map_err(unreadable(path))??;
         }
         Ok(())
     }
