@@ -197,7 +197,7 @@ impl Column {
     }
 
     /// Whether the inputs of one column are ramps.
-    pub(crate) fn are_ramps(column: &[Self]) -> bool {
+    fn are_ramps(column: &[Self]) -> bool {
         column.len() > 1 && column[0].text.is_none()
     }
 

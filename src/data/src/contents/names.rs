@@ -196,7 +196,7 @@ pub(crate) fn is_photo(name: &[u8]) -> bool {
 }
 
 /// Collections of mails and news have no endings, or numbers and hashes in their place.
-pub(crate) fn may_be_text(name: &[u8]) -> bool {
+fn may_be_text(name: &[u8]) -> bool {
     let last = memchr::memrchr(b'.', name).map_or(&[][..], |dot| &name[dot + 1..]);
     ending(name, &TEXTS).is_some()
         || last.iter().all(u8::is_ascii_digit)

@@ -11,7 +11,7 @@ use crate::text::thousands;
 pub(crate) const MAX_SET_SAMPLES: usize = 20_000_000;
 
 /// Bytes of a set's samples. The hashes of their pieces fit a manifest.
-pub(crate) const MAX_SET_BYTES: u64 = 200 << 30;
+const MAX_SET_BYTES: u64 = 200 << 30;
 
 /// Image files of a split.
 pub(crate) const MAX_IMAGES: usize = 2_000_000;

@@ -755,7 +755,7 @@ impl Data {
         self
     }
 
-    pub(crate) fn find_cues(&self) -> Cues {
+    fn find_cues(&self) -> Cues {
         let mut cues = Cues::default();
         for labels in self.partitions() {
             cues = cues.or(self.examine_by(&labels, Cues::of));

@@ -51,7 +51,7 @@ impl Thumbnail {
     }
 
     /// Itself, and its mirror image if it has one.
-    pub(super) fn views(&self) -> impl Iterator<Item = &[i16]> {
+    fn views(&self) -> impl Iterator<Item = &[i16]> {
         [&self.upright[..], &self.mirrored].into_iter().filter(|view| !view.is_empty())
     }
 

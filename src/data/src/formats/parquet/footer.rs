@@ -170,7 +170,7 @@ struct Levels {
     repetition: i16,
 }
 
-pub(super) fn read_schema(elements: &mut dyn Iterator<Item = Fields>) -> io::Result<Vec<Field>> {
+fn read_schema(elements: &mut dyn Iterator<Item = Fields>) -> io::Result<Vec<Field>> {
     let count = elements.next().ok_or_else(damaged)?.size(5)?;
     at_most(count, MAX_COLUMNS, "columns", "write fewer")?;
     let mut fields = Vec::new();

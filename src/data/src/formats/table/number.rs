@@ -204,13 +204,13 @@ impl Notation {
     }
 
     /// For a column whose format leaves no doubt.
-    pub(crate) fn use_point(&mut self) {
+    fn use_point(&mut self) {
         self.mark = Mark::Point;
         self.ambiguous = None;
     }
 
     /// Reads the cells again whose first reading is not that of the decided notation.
-    pub(crate) fn complete<'a>(&self, cell: impl Fn(usize) -> &'a str, values: &mut [f64]) {
+    fn complete<'a>(&self, cell: impl Fn(usize) -> &'a str, values: &mut [f64]) {
         let has_thousands = self.doubtful[self.mark.other() as usize];
         if has_thousands || self.has_others {
             for (row, value) in values.iter_mut().enumerate() {
@@ -222,7 +222,7 @@ impl Notation {
     }
 
     /// Decides the ambiguous columns of a file by its other columns, or else by its separator.
-    pub(crate) fn resolve(columns: &mut [Self], separator: Option<u8>) {
+    fn resolve(columns: &mut [Self], separator: Option<u8>) {
         let proven = most_frequent(
             columns.iter().filter(|column| column.is_proven).map(|column| column.mark),
         );

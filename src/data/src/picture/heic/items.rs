@@ -219,12 +219,12 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads the version and flags of a box, and returns the bits of its ids, which doubled in version `since`.
-    pub(super) fn id_bits(&mut self, since: usize) -> Option<usize> {
+    fn id_bits(&mut self, since: usize) -> Option<usize> {
         Some(if self.number(32)? >> 24 < since { 16 } else { 32 })
     }
 
     /// The boxes up to the first that is not whole, since some phones append other data.
-    pub(super) fn boxes(mut self) -> impl Iterator<Item = (Kind, Self)> {
+    fn boxes(mut self) -> impl Iterator<Item = (Kind, Self)> {
         let next = move || {
             let (size, kind) = (self.number(32)?, self.kind()?);
             let length = match size {

@@ -180,14 +180,14 @@ const WHOLE: i64 = 10_000;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Coding {
     pub(super) matrix: usize,
-    pub(super) is_full_range: bool,
+    is_full_range: bool,
 }
 
 impl Coding {
-    pub(super) const UNSPECIFIED: Self = Self { matrix: 2, is_full_range: false };
+    const UNSPECIFIED: Self = Self { matrix: 2, is_full_range: false };
 
     /// `None` if the property holds a profile instead.
-    pub(super) fn of_property(mut property: Reader<'_>) -> Option<Self> {
+    fn of_property(mut property: Reader<'_>) -> Option<Self> {
         property.kind().filter(|kind| kind == b"nclx")?;
         let _primaries_and_transfer = property.number(32)?;
         Some(Self { matrix: property.number(16)?, is_full_range: property.flag()? })
@@ -255,7 +255,7 @@ pub(super) struct Sequence {
     /// The coded pixels, with the padding.
     pub(super) area: usize,
     /// Whether luma and chroma have the same number of bits.
-    pub(super) has_one_depth: bool,
+    has_one_depth: bool,
     pub(super) coding: Coding,
 }
 

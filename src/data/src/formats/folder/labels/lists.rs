@@ -287,9 +287,9 @@ type Votes<'a> = BTreeMap<String, Vec<&'a str>>;
 #[derive(Default)]
 pub(super) struct Verdict<'a> {
     pub(super) labels: BTreeMap<usize, Cow<'a, str>>,
-    pub(super) ties: Vec<usize>,
+    ties: Vec<usize>,
     /// The images whose label has outvoted another.
-    pub(super) majorities: Vec<usize>,
+    majorities: Vec<usize>,
 }
 
 impl<'a> Verdict<'a> {
@@ -355,7 +355,7 @@ fn winner<'a>(votes: &Votes<'a>) -> Option<&'a str> {
 }
 
 /// Names the images on which rows disagree.
-pub(super) fn dispute_remarks(majorities: &[&Path], ties: &[&Path]) -> Vec<String> {
+fn dispute_remarks(majorities: &[&Path], ties: &[&Path]) -> Vec<String> {
     let mut remarks = Vec::new();
     if !majorities.is_empty() {
         let count = counted(majorities.len(), "file");

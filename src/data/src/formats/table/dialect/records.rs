@@ -263,7 +263,7 @@ pub(super) struct Quotes {
     /// The line of the first one that was ignored.
     pub(super) stray: Option<usize>,
     /// The line of the first valid cell whose many lines look like rows.
-    pub(super) suspect: Option<usize>,
+    suspect: Option<usize>,
     /// Quotes that break the standard. Those within bare cells count only while the width is unknown.
     pub(super) faults: usize,
     pub(super) multiline_cells: usize,
@@ -313,7 +313,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Whether the next line is no record. Within a single column, it is how spreadsheets write an empty cell.
-    pub(super) fn is_at_blank_line(&self) -> bool {
+    fn is_at_blank_line(&self) -> bool {
         match self.syntax.width {
             1 => self.rest.len() <= self.final_breaks,
             _ => matches!(self.rest.trim_start_matches(' ').as_bytes(), [] | [b'\n' | b'\r', ..]),
@@ -407,7 +407,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Consumes a separator (true) or the end of the line (false).
-    pub(super) fn has_next_cell(&mut self) -> bool {
+    fn has_next_cell(&mut self) -> bool {
         if self.rest.as_bytes().first().is_some_and(u8::is_ascii_graphic) {
             self.rest = &self.rest[1..];
             return true;
@@ -436,7 +436,7 @@ fn is_prose(lines: &[u8], separator: u8) -> bool {
 }
 
 #[inline]
-pub(super) fn trimmed(cell: &str) -> &str {
+fn trimmed(cell: &str) -> &str {
     let ends = cell.as_bytes().first().zip(cell.as_bytes().last());
     if ends.is_none_or(|(first, last)| first.is_ascii_graphic() && last.is_ascii_graphic()) {
         cell
