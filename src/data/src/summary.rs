@@ -62,6 +62,7 @@ pub(crate) fn found_line(
         SampleKind::Table if Column::are_detailed(table) => each(table.len(), "input"),
         SampleKind::Table => each(table.len(), "number"),
     });
+
     let form = form.map(|form| form + ", ").unwrap_or_default();
     let samples = match (shape.train, shape.test) {
         (0, test) => format!("{} to test on, none to train on", counted(test as usize, noun)),

@@ -50,6 +50,7 @@ impl Components {
         if components.len() != usize::from(count) || !matches!(count, 1 | 3) {
             return None;
         }
+
         let factors = |&[_, factors, _]: &[u8; 3]| match count {
             // Sampling factors do not apply to a single component.
             1 => [1, 1],
@@ -61,6 +62,7 @@ impl Components {
         if !(1..=MAX_FACTOR).contains(&across) || !(1..=MAX_FACTOR).contains(&down) {
             return None;
         }
+
         let columns = width.div_ceil(SIDE * across);
         let rows = height.div_ceil(SIDE * down);
         let component = |component: &[u8; 3]| {
@@ -90,6 +92,7 @@ impl Components {
         }
         let height = self.height.div_ceil(SIDE);
         let width = self.width.div_ceil(SIDE);
+
         let mut pixels = Vec::with_capacity(height * width * self.all.len());
         for y in 0..height {
             let row = |component: &Component| (y >> component.tall) * component.stride;

@@ -111,6 +111,7 @@ impl<'a> Tables<'a> {
         if first > 0 {
             return Some(None);
         }
+
         let [means, others] = &self.codes;
         let codes = |kind: &[Option<&[u8]>; TABLES], table: u8| {
             Huffman::new((*kind.get(usize::from(table))?)?)

@@ -52,6 +52,7 @@ impl Scan {
         let count = columns * alone.map_or(components.rows, |component| component.rows);
         let is_alone = alone.is_some();
         let interval = if self.interval == 0 { count } else { self.interval };
+
         let mut payload = Vec::new();
         for (number, first) in (0..count).step_by(interval.max(1)).enumerate() {
             if number > 0 {

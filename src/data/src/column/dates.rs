@@ -51,6 +51,7 @@ impl<'a> OrderEvidence<'a> {
                 _ => {}
             }
         }
+
         match only_day_first.cmp(&only_month_first) {
             Ordering::Greater => Self::Proven(DateOrder::DayFirst),
             Ordering::Less => Self::Proven(DateOrder::MonthFirst),
@@ -140,6 +141,7 @@ fn calendar_day(date: &str, is_day_first: bool) -> Option<(u32, u32, Option<u32>
     let [Some(first), Some(second), third, None] = std::array::from_fn(|_| words.next()) else {
         return None;
     };
+
     let (year, month, day) = match third {
         _ if is_year(first) => (first, second, third),
         None if is_year(second) => (second, first, None),

@@ -291,6 +291,7 @@ impl Column {
                 squares += i128::from(number * number);
             }
         }
+
         let rows = f64::from(rows.max(1));
         let means = sums.iter().map(|sum| *sum as f64 / rows);
         let variance = (squares as f64 / rows - means.clone().map(|mean| mean * mean).sum::<f64>())
@@ -315,6 +316,7 @@ fn mean_and_deviation(numbers: &[f64]) -> Option<(f64, f64)> {
     if numbers.iter().all(|number| number == first) {
         return None;
     }
+
     let count = numbers.len() as f64;
     let mut mean = 0.0;
     let mut deviation = f64::INFINITY;
@@ -399,11 +401,13 @@ impl Distribution {
         if counts.len() <= parts + 1 {
             return counts.iter().map(|frequency| frequency.number).collect();
         }
+
         // A value that fills most rows would take all quantiles, so it counts as one part at most.
         let mut limit = usize::MAX;
         for _ in 0..LIMITING_ROUNDS {
             limit = self.total(limit).div_ceil(parts);
         }
+
         let total = self.total(limit);
         let last = counts[counts.len() - 1].number;
         let mut edges = vec![counts[0].number];

@@ -44,6 +44,7 @@ pub fn holds_table(path: &Path) -> bool {
     if !path.is_file() || is_photo(path.as_os_str().as_encoded_bytes()) {
         return false;
     }
+
     let table_name = TableName::of(&path.to_string_lossy());
     let start = unpacked_start(path, START);
     form == TABLE

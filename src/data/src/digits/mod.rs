@@ -160,6 +160,7 @@ fn centre(strokes: &mut [Vec<Point>], random: &mut Stream) {
         low = Point { x: low.x.min(point.x), y: low.y.min(point.y) };
         high = Point { x: high.x.max(point.x), y: high.y.max(point.y) };
     }
+
     let middle = (SIDE - 1) as f32 / 2.0;
     let mut shift = |low: f32, high: f32| {
         let room = (middle - MARGIN - (high - low) / 2.0).max(0.0);

@@ -117,6 +117,7 @@ fn read(file: &Path) -> Result<Vec<u8>, DataError> {
         let expected = format!("a record of {RECORD} bytes");
         return Err(Mismatch::at(at as u64, expected, format!("{rest} bytes")).in_file(file));
     }
+
     match (0..bytes.len()).step_by(RECORD).find(|at| usize::from(bytes[*at]) >= CLASSES) {
         Some(at) => Err(Mismatch::at(at as u64, "a label from 0 to 9", bytes[at]).in_file(file)),
         None => Ok(bytes),

@@ -72,6 +72,7 @@ fn check_header(header: &[u8], layout: &Layout) -> Result<u64, Mismatch> {
         let expected = format!("the magic bytes {} of {}", hex(&magic), layout.noun);
         return Err(Mismatch::at(0, expected, hex(&header[..4])));
     }
+
     for (axis, &length) in layout.item.iter().enumerate() {
         let at = 8 + 4 * axis;
         if number(header, at) != length {
@@ -79,6 +80,7 @@ fn check_header(header: &[u8], layout: &Layout) -> Result<u64, Mismatch> {
             return Err(Mismatch::at(at as u64, expected, number(header, at).to_string()));
         }
     }
+
     let size: u64 = layout.item.iter().map(|&length| u64::from(length)).product();
     let count = number(header, 4);
     if count == 0 {

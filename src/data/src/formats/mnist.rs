@@ -47,6 +47,7 @@ pub(crate) fn open(dir: &Path) -> Result<Data, DataError> {
                 .map_err(|mismatch| mismatch.in_file(file))?;
         }
     }
+
     let mut remarks = Vec::new();
     let train = split(dir, "train", MAX_CLASSES, &mut remarks)?;
     let classes = CLASSES.max(class_count(train.labels()));
@@ -73,6 +74,7 @@ fn split(
             label_count: labels.len(),
         });
     }
+
     if let Some(i) = labels.iter().position(|&label| usize::from(label) >= classes) {
         let expected = format!("a label from 0 to {}, as those to train on", classes - 1);
         return Err(

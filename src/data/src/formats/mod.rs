@@ -82,6 +82,7 @@ impl Source {
         if reading.image_size.is_some() && !matches!(self, Self::Folder { .. }) {
             return Err(DataError::Resized);
         }
+
         self.check_task(hints)?;
         let trains_on_all = reading.share() == 0.0;
         let data = match self {
@@ -100,6 +101,7 @@ impl Source {
             }
         }
         .map_err(DataError::or_pointer)?;
+
         let data = if trains_on_all && data.shape().test > 0 {
             data.without_test_split().map_err(unreadable(self.to_string().as_ref()))?
         } else {

@@ -58,6 +58,7 @@ impl<'a> Numeral<'a> {
                 unit: "",
             });
         }
+
         if cell.bytes().all(|byte| byte.is_ascii() && !byte.is_ascii_digit()) {
             return None;
         }
@@ -73,6 +74,7 @@ impl<'a> Numeral<'a> {
         let (exponent, after) = rest.split_at(exponent_length(rest));
         let bracketed = if before.contains('(') { after.strip_suffix(')') } else { None };
         let dashed = after.strip_suffix(MINUS);
+
         // `12,-` is a round price, and `12-` a negative number.
         let is_negative = before.contains(MINUS)
             || bracketed.is_some()
@@ -210,6 +212,7 @@ impl Plain {
                 _ => return None,
             }
         }
+
         let mark = mark_at.map(|at| if digits[at] == b'.' { Mark::Point } else { Mark::Comma });
         let places = mark_at.map_or(0, |at| digits.len() - at - 1);
         let whole = if digits.len() < cell.len() { -(whole as f64) } else { whole as f64 };

@@ -168,6 +168,7 @@ impl Collector {
                 "the targets take more than {most} GiB; use fewer samples or labels"
             ));
         }
+
         // The splits get a copy.
         require(2 * bytes)?;
         if self.task == Task::Regression {
@@ -177,6 +178,7 @@ impl Collector {
         if self.labels.is_empty() {
             return Err(format!("no sample has a label; fill some in, or {OTHER_COLUMN}"));
         }
+
         let fractions = self
             .names
             .keys()
@@ -187,11 +189,13 @@ impl Collector {
                 "the labels are fractions; learn them as a number (--task regression), or {OTHER_COLUMN}"
             ));
         }
+
         let sorted = self.sorted_names();
         let mut places = vec![0; sorted.len()];
         for (place, name) in sorted.iter().enumerate() {
             places[usize::from(self.names[name])] = place;
         }
+
         let starts = [&0].into_iter().chain(&self.ends);
         let sets = starts.zip(&self.ends).map(|(start, end)| {
             self.labels[*start..*end].iter().map(|label| places[usize::from(*label)])

@@ -192,6 +192,7 @@ pub(crate) fn agreement<'a>(rows: impl Iterator<Item = (&'a str, &'a str)>) -> f
     // A copy of a text would give its label away.
     let rows = BTreeMap::from_iter(labelled.map(|(text, label)| (words_of(text), label)));
     let count = rows.len() as f64;
+
     let mut priors = Counts::new();
     let mut by_word = BTreeMap::<&String, Counts<'_>>::new();
     for (words, label) in &rows {
@@ -200,6 +201,7 @@ pub(crate) fn agreement<'a>(rows: impl Iterator<Item = (&'a str, &'a str)>) -> f
             *by_word.entry(word).or_default().entry(label).or_default() += 1.0;
         }
     }
+
     let mut right = 0.0;
     let mut by_chance = 0.0;
     for (words, label) in &rows {
@@ -220,6 +222,7 @@ pub(crate) fn agreement<'a>(rows: impl Iterator<Item = (&'a str, &'a str)>) -> f
             by_chance += priors[answer];
         }
     }
+
     let error = (by_chance * (1.0 - by_chance / count)).max(1.0).sqrt();
     if right - by_chance > SIGNIFICANCE * error {
         (right - by_chance) / (count - by_chance)

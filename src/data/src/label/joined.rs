@@ -142,6 +142,7 @@ fn list_items(cell: &str) -> Option<Vec<String>> {
     else {
         return (cell == "set()").then(Vec::new);
     };
+
     if let Ok(items) = serde_json::from_str(cell) {
         return Some(items);
     }
@@ -151,6 +152,7 @@ fn list_items(cell: &str) -> Option<Vec<String>> {
             inner.split_whitespace().map(|word| word.trim_end_matches('.').to_owned()).collect(),
         );
     }
+
     let mut items = Vec::new();
     let mut rest = inner;
     while !rest.is_empty() {

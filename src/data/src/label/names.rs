@@ -143,6 +143,7 @@ pub(crate) fn quantity_refusal(column: &str, labels: &BTreeMap<String, usize>) -
     if count <= MANY_LABELS || is_named(CLASS_WORDS) {
         return None;
     }
+
     let refusal = |range: &str| {
         format!(
             "its {count} different numbers{range} look like a quantity; learn it as a number \
@@ -153,6 +154,7 @@ pub(crate) fn quantity_refusal(column: &str, labels: &BTreeMap<String, usize>) -
         let labels: Vec<&str> = labels.keys().map(String::as_str).collect();
         return (is_named(QUANTITY_WORDS) && are_amounts(&labels)).then(|| refusal(""));
     };
+
     let least = *numbers.iter().min()?;
     let most = *numbers.iter().max()?;
     let samples: usize = labels.values().sum();

@@ -73,6 +73,7 @@ fn room_by(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
     };
     let bytes = |name: &str| number(name)?.checked_mul(1024);
     let groups = read("/proc/self/cgroup".as_ref()).unwrap_or_default();
+
     // The controller has no name in cgroup v2.
     let cap = |controller: &str, file: &str| {
         let group = groups.lines().find_map(|line| line.split_once(&format!(":{controller}:/")));
@@ -82,6 +83,7 @@ fn room_by(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
         });
         caps.fold(u64::MAX, u64::min)
     };
+
     let memory =
         bytes("MemTotal:")?.min(cap("", "memory.max")).min(cap("memory", "memory.limit_in_bytes"));
     let swap = bytes("SwapTotal:")?.min(cap("", "memory.swap.max"));

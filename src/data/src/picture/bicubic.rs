@@ -31,6 +31,7 @@ fn taps(frame: Frame, length: usize, short: usize, block: usize, margin: usize) 
     let offset = ((resized - frame.side() as f64) / 2.0).round_ties_even();
     let scale = length as f64 / block as f64 / resized;
     let width = scale.max(1.0);
+
     let mut taps = Vec::with_capacity(frame.side());
     for at in 0..frame.side() {
         let centre = (offset + at as f64 + 0.5) * scale + margin as f64 / block as f64;
@@ -59,6 +60,7 @@ pub(super) fn square(image: &Raster, margins: [usize; 2], frame: Frame) -> (Dims
     let top = down[0].first;
     let last = &down[side - 1];
     let rows = image.pixels.chunks_exact(columns.div_ceil(image.scale) * channels);
+
     let mut narrow = Vec::new();
     for row in rows.take(last.first + last.weights.len()).skip(top) {
         match channels {
@@ -66,6 +68,7 @@ pub(super) fn square(image: &Raster, margins: [usize; 2], frame: Frame) -> (Dims
             _ => resize_row::<3>(row, &across, &mut narrow),
         }
     }
+
     let mut pixels = Vec::new();
     let mut sums = vec![0; side * channels];
     for Taps { first, weights } in &down {

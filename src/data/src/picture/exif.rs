@@ -74,6 +74,7 @@ pub(super) fn upright(
         Orientation::Rotate270FlipH => (true, [true, true]),
         Orientation::Rotate270 => (true, [false, true]),
     };
+
     let dims = if is_transposed {
         Dims { height: dims.columns, columns: dims.height, ..dims }
     } else {

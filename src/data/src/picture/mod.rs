@@ -132,6 +132,7 @@ impl Decoded {
             };
             (image?, Vec::new())
         };
+
         let orientation = exif::orientation(container::exif(&exif)).map(Orientation::to_exif);
         let original = Original {
             dims: image.dims,
@@ -246,6 +247,7 @@ fn decode_jpeg(bytes: &[u8], target: Target, tones: Tones) -> Result<Raster, Ima
         _ => return Err(ImageFlaw::Colours("in an unknown colour space")),
     };
     let dims = target.check_size(height, columns, channels);
+
     // Only its block means keep a larger photo within the bound on memory.
     let is_too_large = dims.is_err() && target != Target::AsIs && height * columns > 0;
     if (takes_block_means(height.min(columns), target, tones) || is_too_large)
@@ -255,6 +257,7 @@ fn decode_jpeg(bytes: &[u8], target: Target, tones: Tones) -> Result<Raster, Ima
         let [channels, height, columns] = shape;
         return Ok(Raster { dims: Dims { height, columns, channels }, scale: BLOCK_SIDE, pixels });
     }
+
     let dims = target.check(height, columns, channels)?;
     decoder.set_options(options.jpeg_set_out_colorspace(space));
     let mut pixels = vec![0; dims.values()];

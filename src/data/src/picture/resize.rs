@@ -64,6 +64,7 @@ fn resized<const C: usize>(image: &Raster, side: usize) -> Vec<u8> {
     let columns = columns.div_ceil(scale);
     let whole = 2 * side * scale;
     let total = (2 * short as u64).pow(2);
+
     let mut all = Vec::with_capacity(side * side * C);
     let mut sums = vec![[0_u64; C]; side];
     for span in down {

@@ -38,6 +38,7 @@ fn page(bytes: &[u8], target: Target, converter: &mut Converter) -> Result<Raste
     if let Some(bytes) = &as_grey {
         decoder = Decoder::new(Cursor::new(&bytes[..])).map_err(flaw)?;
     }
+
     let (columns, height) = decoder.dimensions().map_err(flaw)?;
     let colour = decoder.colortype().map_err(flaw)?;
     let samples = usize::from(colour.num_samples());
@@ -46,6 +47,7 @@ fn page(bytes: &[u8], target: Target, converter: &mut Converter) -> Result<Raste
     {
         return Err(UNSUPPORTED);
     }
+
     let dims = target.check(height as usize, columns as usize, if samples < 3 { 1 } else { 3 })?;
     let mut values = DecodingResult::U8(Vec::new());
     let is_planar = decoder.read_image_to_buffer(&mut values).map_err(flaw)?.planes > 1;
@@ -78,6 +80,7 @@ fn page(bytes: &[u8], target: Target, converter: &mut Converter) -> Result<Raste
             pixels: pixels.into_iter().flat_map(colour).collect(),
         });
     }
+
     if is_planar {
         pixels = (0..pixels.len()).map(|at| pixels[at % samples * area + at / samples]).collect();
     }

@@ -144,6 +144,7 @@ impl Seen {
             let is_needed = shades < MIN_SHADES || kept < MIN_KEPT * (wide.high - wide.low);
             (is_sound && is_needed).then_some(window)
         });
+
         // Grey shows both light and dark drawings.
         let are_all_light = (self.transparent - self.light) * FEW < self.transparent;
         let ground =
@@ -192,6 +193,7 @@ impl Converter {
             (Span { low, high }, Span { low: low * to_wide, high: high * to_wide })
         });
         let shift = self.tones.bits().clamp(8, 16) - 8;
+
         // The casts saturate.
         let bytes = values.map(|(value, channel)| {
             let wide = (value * to_wide) as u16;
@@ -229,6 +231,7 @@ impl Converter {
                 all.push(((inked + ground * (opaque - alpha) + 127) / opaque) as u8);
             }
         }
+
         if clear_pixels * FEW * channels > all.len() {
             self.seen.transparent = 1;
             self.seen.light = usize::from(contrast_on_black > LIGHTER * contrast_on_white);

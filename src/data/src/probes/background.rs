@@ -34,6 +34,7 @@ impl Levels {
                 edge.push(*level);
             }
         }
+
         edge.sort_unstable();
         let (darkest, lightest) = grey
             .iter()
@@ -75,6 +76,7 @@ impl Background {
         papers.sort_unstable();
         let Some(&paper) = papers.get(papers.len() / 2) else { return Self::Varied };
         let is_light = paper > u8::MAX / 2;
+
         let mut agreeing = 0;
         for class in &classes {
             let sides =
@@ -84,6 +86,7 @@ impl Background {
             }
             agreeing += sides.filter(|side| *side == is_light).count();
         }
+
         if agreeing * 3 < papers.len() * 2 {
             Self::Varied
         } else if is_light {
@@ -102,10 +105,12 @@ impl Background {
             (Self::Light(paper), Some(false)) => ([levels.edge[2], levels.lightest], [paper, 0]),
             _ => return false,
         };
+
         // A speck on the expected background is not an inverted drawing.
         if from[0].abs_diff(to[0]) < MIN_CONTRAST {
             return false;
         }
+
         let [paper, ink] = from.map(i32::from);
         let [new_paper, new_ink] = to.map(i32::from);
         for pixel in pixels {
@@ -194,6 +199,7 @@ fn shaded_cells(grey: &[i32], columns: usize) -> usize {
         .collect();
     let tone = median(inside.iter().map(|cells| cells[4]).collect());
     let noise = (2 * grain).min(contrast / 64);
+
     let mut shaded = 0;
     for cells in inside {
         let is_gentle = cells.iter().all(|a| cells.iter().all(|b| a - b < contrast / 3));

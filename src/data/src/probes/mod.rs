@@ -49,10 +49,12 @@ pub(crate) fn examples(labels: &[Label]) -> Vec<Vec<usize>> {
     let present = Vec::from_iter((0..sizes.len()).filter(|class| sizes[*class] > 0));
     let chosen = present.iter().step_by(present.len().div_ceil(BYTE_CLASSES).max(1));
     let most = MAX_OF_CLASS.min(MAX_EXAMPLES / chosen.len().max(1));
+
     let mut wanted = vec![0; sizes.len()];
     for class in chosen {
         wanted[*class] = most.min(sizes[*class]);
     }
+
     let mut classes = vec![Vec::new(); sizes.len()];
     let mut passed = vec![0; sizes.len()];
     for (sample, class) in labels.iter().copied().map(usize::from).enumerate() {

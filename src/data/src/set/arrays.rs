@@ -82,6 +82,7 @@ impl Data {
             let constant = Column { name: name.to_owned(), mean, deviation: 1.0, text: None };
             table.push(Column::of(name, None, &numbers).unwrap_or(constant));
         }
+
         let splits = [train, test].map(|(numbers, labels)| {
             Split::new(Images::new(width, Column::scaled(&table, numbers)), labels.to_vec())
         });

@@ -191,6 +191,7 @@ impl Data {
             // Features are longer than thumbnails.
             max_pairs: MAX_PAIRS / 10,
         };
+
         let found = photos.groups(hints).ok()?;
         let has_test_split = rows.iter().any(|row| row.is_test);
         let is_test = |row: usize| rows[row].is_test;
@@ -203,6 +204,7 @@ impl Data {
         if division.is_too_small || (division.splits[0].is_empty() && !reading.test_only) {
             return None;
         }
+
         let mut conventions = Conventions::default();
         conventions
             .edit(|details| details.split = division.record(&found.identities, found.capacity));
@@ -210,6 +212,7 @@ impl Data {
         if !has_test_split && !division.splits[1].is_empty() {
             remarks = [found.remarks, remarks, vec![Remark::HeldOutImages]].concat();
         }
+
         let splits = division.splits.map(interleave);
         let groups = sample_groups(&splits, &found.for_folds);
         let files = splits.iter().flatten().map(|sample| rows[sample.row].file).collect();

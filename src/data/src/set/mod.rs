@@ -120,6 +120,7 @@ impl Data {
             background: OnceLock::new(),
             cues: OnceLock::new(),
         };
+
         Self {
             content: Arc::new(content),
             conventions: Conventions::default(),
@@ -470,6 +471,7 @@ impl Data {
         if constant.is_empty() {
             return None;
         }
+
         let found = if self.task() == Task::Regression {
             let target = self.target_in_words();
             format!("{target} is the same in all training samples, so the model cannot learn it")

@@ -92,6 +92,7 @@ pub(super) fn read(splits: &[Split; 2], manifest: &Manifest, mut range: Range<u6
         let labels = |samples| split.label_bytes_of(samples, classes);
         read_part(&mut range, split.count(), manifest.label_width(), labels, &mut bytes);
     }
+
     if let [Some(train), Some(test)] = splits.each_ref().map(Split::as_jpeg) {
         for (split, files) in splits.iter().zip([train, test]) {
             let lens = |samples: Range<usize>| {
@@ -106,6 +107,7 @@ pub(super) fn read(splits: &[Split; 2], manifest: &Manifest, mut range: Range<u6
         }
         return bytes;
     }
+
     for split in splits {
         let split = split.as_stored(manifest.stored_side());
         read_part(
@@ -140,6 +142,7 @@ pub(super) fn verified(manifest: &Manifest, store: SampleStore) -> io::Result<Op
     let target_bytes =
         if manifest.task().is_classification() { 0 } else { 3 * manifest.labels_len() };
     memory::require((count * 3 * size_of::<Place>()) as u64 + target_bytes)?;
+
     let mut header = None;
     let mut places = Vec::with_capacity(count);
     let mut offset = store.start() + header_len as u64;
@@ -169,10 +172,12 @@ pub(super) fn verified(manifest: &Manifest, store: SampleStore) -> io::Result<Op
         }
         unplaced.drain(..unplaced.len() - rest.len());
     }
+
     let Some(Header { labels, targets, width, .. }) = header else { return Ok(None) };
     if places.len() != count {
         return Ok(None);
     }
+
     let rows = StoredRows::from_places(Arc::new(store), places, width);
     let all = match manifest.jpeg_bytes() {
         Some(_) => Split::jpeg(JpegRows::stored(rows, shape.height), labels),

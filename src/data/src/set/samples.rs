@@ -213,6 +213,7 @@ impl Split {
             }
             Rows::Stored(_) | Rows::Loaded(_) | Rows::Generated { .. } => {}
         }
+
         let all = self.images(1);
         let samples = samples.into_iter();
         let mut pixels = Vec::with_capacity(samples.len() * all.width);

@@ -129,6 +129,7 @@ impl Hints {
             fast_decode: _,
             text: _,
         } = self;
+
         let tones = option_key(tones.as_ref().map(Tones::key));
         let rules = rules.key();
         let labels = option_key(labels.map(LabelSource::key));

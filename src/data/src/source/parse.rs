@@ -92,11 +92,13 @@ fn bare(given: &str) -> Result<Source, DataError> {
             DataError::Bare { given: given.to_owned(), form, way: form.way.to_owned() }
         });
     }
+
     if let Some((path, label)) = split_label(&path)
         && matches!(detect(&path), Some(Source::Csv { .. }))
     {
         return Ok(Source::Csv { path, label });
     }
+
     // No kind contains these characters.
     let kind = given.split(':').next().unwrap_or_default();
     Err(if kind.contains(['.', '~', '/', '\\']) {

@@ -91,6 +91,7 @@ impl Class<'_> {
                 }
             }),
         };
+
         // A handheld camera moves, but most frames still resemble the previous one.
         let resembles = |(at, back): &(usize, usize)| {
             thumbnails[*at].distance(&thumbnails[at - back]) < median / NEARER_IN_SERIES

@@ -63,6 +63,7 @@ pub fn folds(labels: &[Label], groups: &[u32], count: usize) -> Folds {
         groups.iter().copied().zip(0..labels.len() as u32).collect();
     by_group.sort_unstable();
     let mut members: Vec<_> = by_group.chunk_by(|(one, _), (other, _)| one == other).collect();
+
     // Large groups go first, so that the small ones can fill the gaps.
     members.sort_unstable_by_key(|group| (Reverse(group.len()), group[0].1));
     let mut fold_of = vec![0; labels.len()];

@@ -54,6 +54,7 @@ pub(crate) fn row_leak_warning(
             measured.push(bytes);
         }
     }
+
     if measured.len() < 2 {
         return None;
     }
@@ -61,6 +62,7 @@ pub(crate) fn row_leak_warning(
     let distance = |a: &Vec<u8>, b: &Vec<u8>| {
         a.iter().zip(b).map(|(a, b)| 1 + u64::from(a.abs_diff(*b)).pow(2)).sum()
     };
+
     // With few inputs, wide gaps come by chance.
     let factor = 3 + 16 / measured.len() as u64;
     let examined = Examined::of(splits, |row| {
@@ -95,10 +97,12 @@ pub(crate) fn image_leak_warning(
         return None;
     }
     let test = &test[..test.len().min(MAX_EXAMINED)];
+
     let mut examined = BTreeMap::<Label, Vec<(Thumbnail, Vec<u64>)>>::new();
     for sample in test {
         examined.entry(sample.label).or_default().push((thumbnail(sample.row), Vec::new()));
     }
+
     for sample in train {
         let Some(class) = examined.get_mut(&sample.label) else { continue };
         let trained = thumbnail(sample.row);
@@ -109,6 +113,7 @@ pub(crate) fn image_leak_warning(
             }
         }
     }
+
     let nearest = examined.into_values().flatten().map(|(_, distances)| smallest(distances));
     let percent = 100 * nearest.filter(|sorted| is_copied(sorted)).count() / test.len();
     let folder = if hints.expects_classes() { "test/CLASS" } else { "test/" };
@@ -192,6 +197,7 @@ impl<T> Examined<T> {
             chance += size as f64 / self.train.len() as f64;
             count += 1.0;
         }
+
         let are_islands = count >= 3.0 * MIN_EXAMINED as f64
             && near - chance > 0.55 * (count - chance)
             && far - chance < 0.4 * (near - chance);

@@ -41,6 +41,7 @@ fn hold_out_by_rank<'a>(
     for sample in samples {
         members.entry(groups[sample.row]).or_default().push(sample);
     }
+
     // A group with several labels counts for its rarest class.
     let mut classes = BTreeMap::<Option<Label>, Vec<Vec<Sample<'_>>>>::new();
     for group in members.into_values() {
@@ -50,6 +51,7 @@ fn hold_out_by_rank<'a>(
             .min_by_key(|label| (sizes[usize::from(*label)], *label));
         classes.entry(rarest).or_default().push(group);
     }
+
     let mut splits = [Vec::new(), Vec::new()];
     for groups in classes.into_values() {
         let are_single =
@@ -73,6 +75,7 @@ fn hold_out_groups(mut groups: Vec<Vec<Sample<'_>>>, share: f64) -> [Vec<Sample<
     let total: usize = groups.iter().map(Vec::len).sum();
     let smallest = groups.iter().map(Vec::len).min().unwrap_or(0);
     let twice_wanted = ((2.0 * share * total as f64) as usize).max(smallest);
+
     let mut train = Vec::new();
     let mut test = Vec::new();
     for group in groups {

@@ -81,12 +81,14 @@ impl Photos<'_> {
         } else {
             remarks = self.join_copies(hints, &mut for_split, &mut for_folds);
         }
+
         let found = subjects::find(self.samples, self.names, self.columns, hints)?;
         let used = found.as_ref().filter(|subjects| subjects.are_used);
         if let Some(subjects) = used {
             for_split.join_equal(subjects.keys.iter().map(Option::as_ref));
             for_folds.join_equal(subjects.keys.iter().map(Option::as_ref));
         }
+
         remarks.extend(found.as_ref().map(|subjects| subjects.remark(hints)));
         let for_split = for_split.roots();
         Ok(Groups {
@@ -113,6 +115,7 @@ impl Photos<'_> {
             let name = self.names[row];
             (subject(row).is_none(), subject(row), name.len(), name, by_row[row].position)
         });
+
         let mut positions = BTreeMap::new();
         for row in rows {
             by_row[row].group = *positions.entry(groups[row]).or_insert(by_row[row].position);
@@ -145,6 +148,7 @@ impl Photos<'_> {
             let name = self.names[image.row];
             (stratum(image), name.len(), name, image.key)
         });
+
         let mut related = 0;
         let mut with_few_series = Vec::new();
         let mut with_one_series = Vec::new();
@@ -179,6 +183,7 @@ impl Photos<'_> {
                 with_few_series.push(name);
             }
         }
+
         let mut remarks = Vec::new();
         if related > 0 {
             remarks.push(Remark::Related(related));

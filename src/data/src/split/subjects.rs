@@ -81,6 +81,7 @@ pub(super) fn find(
             subjects.divide(samples, if subjects.are_named { SOME } else { ENOUGH })
         }));
     };
+
     all.retain(|subjects| folded(&subjects.source.to_string()) == folded(&asked.to_string()));
     match all
         .iter()
@@ -109,6 +110,7 @@ fn candidates(samples: &[Sample<'_>], names: &[&[u8]], columns: &[ListColumn]) -
         subjects.are_named |= *is_id && subjects.pairs(samples) * 9 <= subjects.count() * 10;
         all.push(subjects);
     }
+
     all.sort_by_cached_key(Subjects::count);
     let paths: Vec<String> =
         names.iter().map(|name| String::from_utf8_lossy(name).to_lowercase()).collect();

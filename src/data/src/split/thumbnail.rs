@@ -141,6 +141,7 @@ fn sketches(thumbnails: &[Thumbnail]) -> Vec<Sketch> {
             *sum += i64::from(*value);
         }
     }
+
     let mean = Vec::from_iter(sums.iter().map(|sum| (sum / thumbnails.len() as i64) as i16));
     let mut random = vec![0; BITS + mean.len()];
     blake3::Hasher::new().finalize_xof().fill(&mut random);

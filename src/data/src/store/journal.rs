@@ -80,6 +80,7 @@ impl Journal {
             lines.extend(parse(&line).map(|(key, _)| (key, Place::of(offset, &line))));
             offset += line.len() as u64;
         }
+
         Ok(Self {
             records: SampleStore::from_file(records, folder).into(),
             index: SampleStore::from_file(index, folder),

@@ -79,12 +79,14 @@ impl Shards {
             all.files.push(path.to_owned());
             return Some(all);
         }
+
         let (first, _) = all_files(&FileTree::preview(path).ok()?, Behaviour::default()).ok()?;
         if first.iter().filter(|file| is_photo(&file.name)).count() >= PREVIEW_PHOTOS
             || !first.iter().any(|file| has_parquet_ending(&file.name))
         {
             return None;
         }
+
         let tree = FileTree::open(path, Medium::AllFiles, &Default::default()).ok()?;
         let (files, _) = all_files(&tree, Behaviour::default()).ok()?;
         let mut has_photos = false;
@@ -206,6 +208,7 @@ impl Shards {
                 count += 1;
             }
         }
+
         for (split, position) in lists.keys().zip(FIRST_LIST..) {
             _ = index.add(format!("{split}/columns.csv").as_bytes(), Node::File(position));
         }
@@ -264,12 +267,14 @@ impl List {
                 shown_path(&self.first)
             )));
         }
+
         if others + parquet.rows() > MAX_IMAGES {
             return Err(exceeded(format!(
                 "the set has more than {} photos; use fewer shards",
                 thousands(MAX_IMAGES as u64)
             )));
         }
+
         memory::require(parquet.rows() as u64 * ENTRY_BYTES)?;
         let mut names = Vec::new();
         parquet.each_row(&mut |_| true, &mut |_, cells| {
@@ -287,6 +292,7 @@ impl List {
             names.push(name);
             self.bytes <= MAX_LIST_BYTES
         })?;
+
         if self.bytes > MAX_LIST_BYTES {
             return Err(exceeded(format!(
                 "the columns beside the photos have more than {} MiB; keep only the labels",

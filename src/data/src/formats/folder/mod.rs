@@ -105,6 +105,7 @@ pub fn visit_images(
         let (images, left) = walk::all_files(tree, Behaviour::default())?;
         (Vec::new(), [images, Vec::new()], left.remark().into_iter().collect())
     };
+
     let images: Vec<_> = train.iter().chain(&test).collect();
     if images.len() > most {
         let is = "too large for a project";
@@ -114,6 +115,7 @@ pub fn visit_images(
             form: file_type::Form { is, way },
         });
     }
+
     let locations: Vec<_> = images.iter().map(|image| &image.location).collect();
     tree.read(&locations, &mut |at, bytes| {
         let class = classes.get(images[at].class).map(String::as_str);

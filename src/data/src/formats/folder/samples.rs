@@ -78,6 +78,7 @@ pub(super) fn list(
         images.push(ListedFile { class, name, location: () });
         addresses.push(location);
     }
+
     let (names, targets) = match &set.target {
         Some(target) => {
             let (names, targets) = collect(target, &set.classes, &images, reading)
@@ -166,6 +167,7 @@ pub(super) fn load(
         // With a test split, groups only serve the folds of small runs.
         max_pairs: if has_test_split { MAX_PAIRS / 30 } else { MAX_PAIRS },
     };
+
     let root = files.root().to_owned();
     let own_split = has_test_split.then_some(train_count);
     let divided =
@@ -180,12 +182,14 @@ pub(super) fn load(
     let (Some(dims), true) = (dims, is_usable) else {
         return Err(DataError::Layout { set: root, reason: TOO_FEW.to_owned() });
     };
+
     if form.is_none() {
         remarks.extend(class_remarks(&names));
         if hints.refuses_quantities() {
             remarks.extend(others(quantity_remark(&names)));
         }
     }
+
     remarks.extend(findings.remarks(path).chain(heic_remark(&findings)));
     if !has_test_split && !splits.iter().any(Vec::is_empty) {
         remarks.push(if form.is_some() { Remark::HeldOutSamples } else { Remark::HeldOutImages });

@@ -95,6 +95,7 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
     for entry in &others {
         walk.leave_out(&entry.name, entry.kind);
     }
+
     let first = usize::from(train.is_none());
     let has_test = test.is_some();
     walk.seen.is_in_split = matches!(prefixes[first].as_str(), "train/" | "test/");
@@ -108,6 +109,7 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
     if first == 1 {
         walk.seen.classes.clone_from(&splits[1].classes);
     }
+
     // Evaluation needs no training images.
     for ((prefix, split), is_needed) in prefixes.iter().zip(&splits).zip([!test_only, has_test]) {
         if is_needed && split.images.is_empty() {
@@ -115,6 +117,7 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
             return Err(tree.layout_error(format!("no {noun} in {prefix}<class>/{unused}")));
         }
     }
+
     let mut classes = splits[first].classes.clone();
     if test_only {
         // An evaluation names the classes that its model lacks.
@@ -122,6 +125,7 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
         let new = splits[1].classes.iter().filter(|name| known.position(name).is_none());
         classes.extend(new.cloned().collect::<Vec<_>>());
     }
+
     // One class is enough to evaluate on, but not to train on.
     let least = if test_only { 1 } else { 2 };
     if !(least..=MAX_CLASSES).contains(&classes.len()) {
@@ -131,6 +135,7 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
             "{found} in {prefix}, where {least} to {MAX_CLASSES} are needed"
         )));
     }
+
     let tested = (has_test && prefixes[1] != "test/")
         .then(|| format!("the test {noun}s are those in {}", prefixes[1]));
     let empty = empty_classes(&classes, &splits[first].images);
@@ -243,6 +248,7 @@ impl<'a> Walk<'a> {
         let may_lack_labels = self.behaviour.finds_unlabelled
             && hints.labels != Some(LabelSource::Folders)
             && (!tested.is_empty() || self.tree.medium().has_texts());
+
         let mut found = Vec::new();
         for members in splits {
             let unlabelled = members.extract_if(.., |Member { entry, .. }| {
@@ -255,6 +261,7 @@ impl<'a> Walk<'a> {
             });
             found.extend(unlabelled.map(|member| member.entry.name));
         }
+
         for name in &found {
             self.leave_out(name, Kind::Folder);
         }
@@ -323,6 +330,7 @@ impl<'a> Walk<'a> {
         for Member { entry, .. } in &strays {
             self.leave_out(&entry.name, entry.kind);
         }
+
         for parts in folders.chunk_by(|a, b| a.entry.name == b.entry.name) {
             let name = &parts[0].entry.name;
             let path = format!("{prefix}{}", shown_bytes(name));

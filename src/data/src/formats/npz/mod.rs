@@ -46,11 +46,13 @@ pub(crate) fn open(file: &Path, reading: &Reading) -> Result<Data, DataError> {
         None => refused(format!("{name}: expected {expected}, found {found}")),
     };
     let total = unpacked_size(&mut archive).map_err(refused)?;
+
     // No array is read before all are known to be within the limits.
     for name in ARRAYS.concat() {
         let checked = array(&mut archive, name).and_then(|array| check_table_size(&array));
         checked.map_err(|mismatch| in_file((name, mismatch)))?;
     }
+
     if total > limits::max_unpacked(length) {
         return Err(unreadable(file)(limits::unpacks_too_far(length)));
     }
@@ -148,6 +150,7 @@ fn images(array: Array<impl Read>) -> Result<(Dims, Images), Mismatch> {
         let expected = format!("pixels of type uint8 ({})", pixel_advice(&array.descr));
         return Err(Mismatch::new(expected, format!("'{}'", shown(&array.descr))));
     }
+
     let dims = match array.shape[1..] {
         [pixels] => Dims::new(1, pixels, 1),
         [height, columns] => Dims::new(height, columns, 1),
@@ -183,10 +186,12 @@ fn labels(array: Array<impl Read>) -> Result<Vec<Label>, Mismatch> {
         let expected = "one label a sample: (n) or (n, 1); y.argmax(1) makes them of one-hot rows";
         return Err(Mismatch::new(expected, found));
     }
+
     if !array.is_integer() {
         let expected = format!("labels in whole numbers ({})", label_advice(&array.descr));
         return Err(Mismatch::new(expected, format!("'{}'", shown(&array.descr))));
     }
+
     let mut labels = Vec::new();
     for (i, number) in array.numbers()?.into_iter().enumerate() {
         match Label::try_from(number as i64) {
@@ -253,6 +258,7 @@ fn table_set(archive: &mut Archive, reading: &Reading) -> Result<Data, ArrayMism
         }
         Ok::<_, ArrayMismatch>(Split::new(Images { width: positions.len(), pixels }, labels))
     };
+
     let train_labels = labels_for(archive, [x_train, y_train], train.len() / width, "row")?;
     let first = split(&train, train_labels)?;
     drop(train);
@@ -261,6 +267,7 @@ fn table_set(archive: &mut Archive, reading: &Reading) -> Result<Data, ArrayMism
         let expected = format!("{} like x_train", counted(width, "column"));
         return Err((x_test, Mismatch::new(expected, other)));
     }
+
     let second = split(&test, labels_for(archive, [x_test, y_test], test.len() / width, "row")?)?;
     let classes = classes(&first, &second)?;
     let left = width - columns.len();

@@ -49,6 +49,7 @@ impl Dtype {
         if self.big_endian {
             word[..bytes.len()].reverse();
         }
+
         let bits = u64::from_le_bytes(word);
         match self.category {
             Category::Unsigned => bits as f64,
@@ -94,6 +95,7 @@ impl<R: Read> Array<R> {
             limits::check_split(*count, width, "samples", "save a part of the set")
                 .map_err(Mismatch::beyond)?;
         }
+
         let total = shape.iter().try_fold(1_usize, |sum, &axis| sum.checked_mul(axis));
         let fits = (1..=MAX_AXES).contains(&shape.len())
             && shape[0] <= MAX_SAMPLES
@@ -104,6 +106,7 @@ impl<R: Read> Array<R> {
             );
             return Err(Mismatch::new(expected, format!("the shape {shape:?}")));
         };
+
         // A number takes at least a byte.
         if total as u64 > size {
             return Err(Mismatch::new(format!("{total} numbers"), format!("{size} bytes in all")));
@@ -141,6 +144,7 @@ impl<R: Read> Array<R> {
             let expected = "rows in C order (numpy.ascontiguousarray)";
             return Err(Mismatch::new(expected, "Fortran order"));
         }
+
         let count = self.shape[0];
         let width = self.shape[1..].iter().product::<usize>();
         // `open` has bounded this product.
@@ -152,6 +156,7 @@ impl<R: Read> Array<R> {
             }
             each(&row);
         }
+
         // Reading to the end also verifies the zip checksum.
         match self.input.read(&mut [0]) {
             Ok(0) => Ok(()),

@@ -86,6 +86,7 @@ fn role(field: &Field, feature: &Value, start: &Start) -> io::Result<Role> {
             Role::Unread
         });
     }
+
     let [leaf] = &field.leaves[..] else { return Ok(Role::Unread) };
     let is_readable = match leaf.descriptor.max_rep_level() {
         0 => leaf.depth == 0 && leaf.kind != Kind::Other,
@@ -97,6 +98,7 @@ fn role(field: &Field, feature: &Value, start: &Start) -> io::Result<Role> {
         }
         _ => false,
     };
+
     if !is_readable {
         return Ok(Role::Unread);
     }

@@ -115,6 +115,7 @@ impl<T: DataType<T: Spell>> Typed<T> {
         if std::mem::take(&mut self.misses) > self.batch / 4 * 3 {
             self.recent.truncate(1);
         }
+
         self.definitions.clear();
         self.repetitions.clear();
         self.values.clear();
@@ -142,6 +143,7 @@ impl<T: DataType<T: Spell>> Typed<T> {
             self.next_value += 1;
             return Ok(first..first + 1);
         }
+
         for level in &mut self.unread_levels {
             self.next_value += usize::from(self.definitions[level] == self.present);
             if self.repetitions.get(level + 1).is_none_or(|&repetition| repetition == 0) {

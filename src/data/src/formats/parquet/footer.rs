@@ -69,6 +69,7 @@ pub(super) fn read(source: &Source) -> io::Result<Footer> {
     if footer.has(8) {
         return Err(invalid(ENCRYPTED));
     }
+
     let fields = read_schema(&mut footer.children(2))?;
     let leaves: usize = fields.iter().map(|field| field.leaves.len()).sum();
     let mut groups = Vec::new();
@@ -83,6 +84,7 @@ pub(super) fn read(source: &Source) -> io::Result<Footer> {
             groups.push(Group { rows, chunks });
         }
     }
+
     ensure(total == footer.size(3)?)?;
     at_most(total, MAX_SET_SAMPLES, "rows", "use a part of them")?;
     let pair = footer.children(5).find(|pair| pair.bytes(1) == b"huggingface");
@@ -236,6 +238,7 @@ fn kind(element: &Fields, physical: Type, width: usize) -> Kind {
             _ => Kind::Other,
         };
     }
+
     match physical {
         Type::BOOLEAN => Kind::Boolean,
         Type::FLOAT | Type::DOUBLE => Kind::Float,

@@ -145,6 +145,7 @@ impl Pages {
             self.pass.spend(count * ITEM_BYTES)?;
             memory::require((items * size_of::<ByteArray>()) as u64)?;
         }
+
         let start = levels[0] + levels[1];
         let present = self.most_values(&buf[start..], count, encoding)?.min(count);
         if present == 0 {
@@ -152,6 +153,7 @@ impl Pages {
             encoding = Encoding::PLAIN;
             buf.truncate(start);
         }
+
         Ok(Page::DataPageV2 {
             buf,
             num_values: count as u32,
@@ -176,6 +178,7 @@ impl Pages {
         if !matches!(encoding, Encoding::DELTA_BYTE_ARRAY | Encoding::DELTA_LENGTH_BYTE_ARRAY) {
             return Ok(count);
         }
+
         let lengths = Deltas::read(&mut bytes, count)?;
         self.reserve(lengths.count * ITEM_BYTES)?;
         self.reserve(lengths.sum(&mut bytes)?)?;

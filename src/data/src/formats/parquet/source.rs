@@ -144,6 +144,7 @@ impl Codec {
                 Some(to.len() + decoder.read(&mut [0]).ok()?)
             },
         };
+
         let mut bytes = zeros(size)?;
         let (head, rest) = bytes.split_at_mut(stored);
         head.copy_from_slice(&page[..stored]);

@@ -43,6 +43,7 @@ impl<'a> DividedRows<'a> {
             let own = test.samples(learnt.classes())?.into_iter();
             samples.extend(own.map(|sample| Sample { row: offset + sample.row, ..sample }));
         }
+
         let ranked_groups = first.groups(subject);
         let mut rows = RowIdentities::of(first, test.as_ref(), subject);
         rows.adapt_to(&reading.table, hints);
@@ -54,6 +55,7 @@ impl<'a> DividedRows<'a> {
         if !job.tables.has_own_split() {
             remarks.extend(grouped);
         }
+
         let with_similar = (!sketches.is_empty())
             .then(|| Vec::from_iter(by_row.iter().map(|identity| identity.group as usize)));
         let groups = with_similar.as_ref().unwrap_or(&ranked_groups);
@@ -69,10 +71,12 @@ impl<'a> DividedRows<'a> {
             reading,
             hints,
         };
+
         let mut division = splitter.divide(samples);
         if division.is_too_small {
             return Err(super::too_few_rows(first, learnt, subject));
         }
+
         remarks.extend(take(&mut division.remarks));
         if with_similar.is_some() {
             remarks.extend(similar_texts::leak_warning(
@@ -81,6 +85,7 @@ impl<'a> DividedRows<'a> {
                 hints,
             ));
         }
+
         let [train, mut test] = division.splits.clone().map(interleave);
         for sample in &mut test {
             sample.row -= offset;

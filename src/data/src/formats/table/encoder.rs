@@ -219,6 +219,7 @@ impl<'a> Encoder<'a> {
                 }
             });
         }
+
         lost.retain(|values| values.rows > 0);
         lost.sort_by_key(|values| Reverse(values.rows));
         lost.into_iter()
@@ -314,6 +315,7 @@ impl Flaws {
             |at| Self::encode_batch(encoder, batches[at]),
             &mut |_| {},
         );
+
         let mut all = Vec::with_capacity(rows.len() * width);
         for (flaws, bytes) in encoded {
             all.extend(bytes);

@@ -35,6 +35,7 @@ pub(super) fn is_row_id(sheet: &Sheet, column: usize) -> bool {
     if first.len() < MIN_NUMBERED || numbers.clone().any(|number| number.fract() != 0.0) {
         return false;
     }
+
     let mut numbers: Vec<f64> = numbers.collect();
     let count = numbers.len() as f64;
     let is_sorted = numbers.is_sorted() || numbers.iter().rev().is_sorted();
@@ -47,12 +48,14 @@ pub(super) fn is_row_id(sheet: &Sheet, column: usize) -> bool {
     let most = numbers[numbers.len() - 1];
     let distinct = numbers.len() as f64 / count;
     let name = sheet.header().map(|header| header[column].as_str());
+
     // The index of concatenated tables restarts in each part.
     let is_named = name
         .is_some_and(|name| (is_id(name) && (column == 0 || !name.is_empty())) || is_subject(name));
     if is_named && (distinct >= 0.9 || counts_up) {
         return true;
     }
+
     // Seconds or milliseconds since 1970.
     let is_time = [1.0, 1e3].iter().any(|unit| least >= 9e8 * unit && most <= 2.2e9 * unit);
     let is_dense = count * count / (2.0 * (most - least)) > EXPECTED_PAIRS;
@@ -125,10 +128,12 @@ fn groups(sheet: &Sheet, column: usize, label: usize) -> Option<usize> {
     if !is_id(name) && !is_subject(name) && !are_codes {
         return None;
     }
+
     let (count, settles_label) = settled_groups(sheet.cells(column).zip(sheet.cells(label)));
     if !(FEW_GROUPS..sheet.rows()).contains(&count) {
         return None;
     }
+
     // `store_id` is an ordinary category unless it determines the label, and `subject` may be a school
     // subject.
     let is_numbered = sheet.cells(column).any(has_digit);

@@ -105,6 +105,7 @@ impl<'a> Candidates<'a> {
         if settled.is_none() && hints.named_task() != Some(Task::Regression) {
             settled = by_name(sheet, &free);
         }
+
         let mut all = Self {
             sheet,
             hints,
@@ -118,6 +119,7 @@ impl<'a> Candidates<'a> {
             split: None,
             unused: Unused::new(),
         };
+
         if hints.behaviour().weighs_label_columns && sheet.header().is_some() {
             all.narrow();
         }
@@ -168,6 +170,7 @@ impl<'a> Candidates<'a> {
         {
             return None;
         }
+
         let cells = sheet.as_cells();
         let of_classes = Vec::from_iter(
             self.hints
@@ -187,6 +190,7 @@ impl<'a> Candidates<'a> {
             }
             return Some(OneHot::new(cells.header(), &columns));
         }
+
         if self.settled.is_some() {
             return None;
         }
@@ -205,6 +209,7 @@ impl<'a> Candidates<'a> {
             }
             columns.push(column);
         }
+
         let labelled = is_labelled.into_iter().filter(|is_labelled| *is_labelled).count();
         let filled = (0..sheet.rows())
             .filter(|row| columns.iter().any(|column| !sheet.cell(*row, *column).is_empty()))
@@ -233,6 +238,7 @@ impl<'a> Candidates<'a> {
         if let Some(flags) = self.trailing_flags() {
             return Ok(self.with_flags(flags));
         }
+
         let chosen = if self.settled.is_some() { self.settled } else { self.guess()? };
         let (column, reason) = chosen.ok_or_else(|| {
             let reason = match sheet.rows() {
@@ -267,6 +273,7 @@ impl<'a> Candidates<'a> {
                 }
             }
         }
+
         let mut remark = format!("label: `{}`", shown(&sheet.names()[column]));
         if !reason.is_empty() {
             remark += &format!(", {reason} (--target chooses another)");
@@ -315,6 +322,7 @@ impl<'a> Candidates<'a> {
             }));
             if rivals.is_empty() { rivals } else { [rivals, vec![chosen]].concat() }
         };
+
         if rivals.is_empty() {
             return Ok(None);
         }
@@ -491,6 +499,7 @@ fn number_column(
     if named.is_empty() {
         named.extend(free.iter().copied().filter(|column| is_y(sheet, *column)));
     }
+
     let doubt = match named[..] {
         [] if is_identifier(sheet, last) => "the last column seems to identify the rows".to_owned(),
         [] => return Ok(Some((last, "the last column"))),
@@ -503,6 +512,7 @@ fn number_column(
             listed_names(&Vec::from_iter(named.iter().map(|column| sheet.names()[*column].clone())))
         }
     };
+
     let reason = format!(
         "it is not clear which column has the number to learn ({doubt}); name it with --target COLUMN"
     );

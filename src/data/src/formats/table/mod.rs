@@ -93,12 +93,14 @@ pub(crate) fn open(
         }
         data => data?,
     };
+
     if !hints.may_reorder()
         || found.form.is_some()
         || !matches!(data.table(), [only] if only.is_free_text())
     {
         return Ok(data);
     }
+
     // A run on a single text can have all its settings typed, and then has to keep its id.
     let is_newly_long = found.all().any(|table| {
         table.sheet.is_sample()
@@ -108,6 +110,7 @@ pub(crate) fn open(
     if is_newly_long {
         found = tables(path, label, reading, hints, Threshold::TRAINING, &mut |_, _| {})?;
     }
+
     let has_moved = found.first.order_by_spelling()
         | found.test.as_mut().is_some_and(LabelledRows::order_by_spelling);
     if is_newly_long || has_moved {
@@ -171,6 +174,7 @@ fn into_set(
     if reading.table.is_empty() && !first.sheet.has_documents() && !text_columns.is_empty() {
         remarks.push(Remark::Other(format!("free text: {}", listed_names(text_columns))));
     }
+
     let job = Job { tables, grouping: &grouping, text_columns, compared_texts, reading, hints };
     let is_long = tables.all().any(|table| table.sheet.is_sample());
     let Encoded { learnt, inputs, splits, groups, fingerprints, test_lines, texts } = if is_long {
@@ -187,6 +191,7 @@ fn into_set(
     if reading.share() > 0.0 {
         remarks.extend(split::row_leak_warning(&splits, &inputs, hints));
     }
+
     let file = test.as_ref().unwrap_or(first).sheet.file().to_owned();
     let data = Data::of_table("csv", inputs, learnt.manifest_names(), learnt.names().len(), splits)
         .with_remarks(remarks)
@@ -198,6 +203,7 @@ fn into_set(
     if let Some(form) = form {
         form.record(&mut details);
     }
+
     let has_one_column = !matches!(form, Some(TargetForm::Flags(_)));
     let label = has_one_column.then(|| first.sheet.names()[first.column].clone());
     let mut conventions = Conventions { label, ..Conventions::default() };

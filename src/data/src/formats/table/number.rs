@@ -39,11 +39,13 @@ impl Numbers {
         for column in &table.numeric {
             notations[*column].use_point();
         }
+
         Notation::resolve(&mut notations, table.separator);
         for &(column, size) in sizes {
             let cells = table.samples.iter().map(|row| table.records.cell(*row, column));
             notations[column].fit(cells, size);
         }
+
         let mut all = Vec::new();
         for (column, (notation, mut values)) in notations.into_iter().zip(values).enumerate() {
             notation.complete(|row| table.records.cell(table.samples[row], column), &mut values);
@@ -93,6 +95,7 @@ fn survey(table: &Parsed, columns: Range<usize>) -> Vec<(Notation, Vec<f64>)> {
         let values = if is_kept { memory::reserved(rows).ok() } else { None };
         found.push((Evidence::default(), values));
     }
+
     for &row in table.samples.iter() {
         for (column, (seen, values)) in columns.clone().zip(&mut found) {
             let value = seen.see(table.records.cell(row, column));
@@ -101,6 +104,7 @@ fn survey(table: &Parsed, columns: Range<usize>) -> Vec<(Notation, Vec<f64>)> {
             }
         }
     }
+
     found
         .into_iter()
         .map(|(seen, values)| (Notation::of(seen), values.unwrap_or_default()))
@@ -150,6 +154,7 @@ impl<'a> Evidence<'a> {
             self.add(readings, cell.strip_prefix('-').unwrap_or(cell), "");
             return value;
         }
+
         if let Some(written) = Numeral::of(cell) {
             let point = written.value(Mark::Point);
             let has_mark = written.digits.bytes().any(|byte| matches!(byte, b'.' | b','));

@@ -67,6 +67,7 @@ impl<'a> RowIdentities<'a> {
             used = &rows.columns;
             fingerprints = rows.fingerprints(used);
         }
+
         let by_row = identities(sheet, fingerprints, subject);
         let positions = rows.digest(if subject.is_some() { subject.as_slice() } else { used });
         let scheme = Scheme { fingerprints: rows.digest(used), positions };
@@ -92,6 +93,7 @@ impl<'a> RowIdentities<'a> {
         if columns.is_empty() || digest == self.identities.scheme.fingerprints {
             return;
         }
+
         let fingerprints = self.fingerprints(columns);
         if recorded.is_some() || distinct_share(&fingerprints) >= DISTINCT_INPUTS {
             self.identities.scheme.fingerprints = digest;

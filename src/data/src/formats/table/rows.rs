@@ -102,6 +102,7 @@ impl RowFilter {
             );
             return Err(sheet.error_at(Some(long[0]), None, reason));
         }
+
         let behaviour = hints.behaviour();
         Ok(sheet.select(|row| {
             let label = if behaviour.takes_none_as_class {
@@ -230,6 +231,7 @@ fn hashes(
     if let Some(targets) = targets {
         columns.retain(|column| !targets.columns.contains(column));
     }
+
     let of_batch = |batch: usize| -> Vec<(Hash, usize)> {
         let mut bytes = Vec::new();
         let mut hashes = Vec::with_capacity(batches[batch].len());
@@ -250,6 +252,7 @@ fn hashes(
         }
         hashes
     };
+
     let mut all =
         threads::map(batches.len(), rows.len() * columns.len(), of_batch, &mut |_| {}).concat();
     let start = |(hash, _): &(Hash, usize)| hash.first_chunk().copied().map(u64::from_be_bytes);

@@ -112,6 +112,7 @@ impl Sheet {
                 .or_insert(Some(column));
             names.push(name);
         }
+
         Self {
             file: file.to_owned(),
             parsed,

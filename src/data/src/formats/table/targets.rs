@@ -132,6 +132,7 @@ fn check_numbers(sheet: &Sheet, column: usize) -> Result<(), DataError> {
             format!("only some numbers are written like `{cell:.40}`; write all in one unit");
         return Err(sheet.error_at(Some(*row), Some(column), reason));
     }
+
     let mut others = filled.clone().filter(|row| sheet.number(*row, column).is_none());
     let are_most = others.clone().count() * 2 > filled.count();
     let (Some(row), true) = (others.next(), are_most) else { return Ok(()) };
@@ -270,6 +271,7 @@ impl Classes {
                 .entry(sheet.cell(row, column))
                 .or_insert_with(|| plain_number(sheet, row, column));
         }
+
         let error_at = |row, reason| Err(sheet.error_at(row, Some(column), reason).into());
         let quantity_at = |row, finding: &str| {
             let reason = format!(
@@ -279,6 +281,7 @@ impl Classes {
             Err(Refusal::no_classes(sheet.error_at(row, Some(column), reason), true))
         };
         let are_numbers = texts.iter().all(|(text, number)| number.is_some() || is_missing(text));
+
         // A few sizes such as `0.5 l` are names; hundreds of prices are not.
         let is_varied = texts.len() > MANY_LABELS && texts.len() * 2 > samples;
         let fraction = rows
@@ -290,6 +293,7 @@ impl Classes {
             let text = shown(sheet.cell(row, column));
             return quantity_at(Some(row), &format!("{text} is a fraction"));
         }
+
         let keeps_zeros = hints.behaviour().keeps_leading_zeros;
         let naming = Naming { are_numbers, keeps_zeros, known: by_value(&hints.classes) };
         let names = naming.sorted(&texts);
@@ -303,6 +307,7 @@ impl Classes {
             let advice = "merge rare classes, or choose another label column (--target COLUMN)";
             return error_at(None, format!("{finding}; {advice}{}", multilabel_advice(&names)));
         }
+
         if is_varied && are_numbers && least > 1 {
             return quantity_at(None, "most of its numbers are different");
         }
@@ -315,11 +320,13 @@ impl Classes {
             );
             return error_at(None, reason);
         }
+
         if count < least {
             return error_at(None, too_few_classes(&names, least, hints));
         }
         let labels: BTreeMap<_, _> =
             names.iter().map(|name| composed(name)).zip(0..=Label::MAX).collect();
+
         let mut of_texts = BTreeMap::new();
         for (text, number) in texts {
             if let Some(label) = labels.get(&composed(&naming.name(text, number))) {

@@ -52,6 +52,7 @@ impl Directory {
         if let Some(entries) = listed.folders.get(folder) {
             return Ok(entries.clone());
         }
+
         let mut entries = Vec::new();
         for found in fs::read_dir(folder).map_err(unreadable(folder))? {
             let has_many =
@@ -77,6 +78,7 @@ impl Directory {
                 return Err(DataError::Layout { set: folder.clone(), reason });
             }
         }
+
         entries.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         listed.count += entries.len().max(1);
         if listed.count <= MAX_IMAGES {
@@ -123,6 +125,7 @@ fn kind(found: &fs::DirEntry) -> io::Result<(PathBuf, Kind)> {
         location = path;
         kind = target.file_type();
     }
+
     let kind = match (kind.is_dir(), kind.is_file()) {
         (true, _) => Kind::Folder,
         (_, true) => Kind::File,

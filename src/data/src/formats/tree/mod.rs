@@ -115,6 +115,7 @@ impl FileTree {
             let positions = Vec::from_iter(files.iter().filter_map(|file| file.position()));
             return (archive.unpack)(&positions, each);
         }
+
         for (at, file) in files.iter().enumerate() {
             if let Address::Path(path) = file
                 && !each(

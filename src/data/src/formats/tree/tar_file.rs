@@ -102,6 +102,7 @@ fn scan(
     let file = File::open(path).map(BufReader::new);
     let inner = file.and_then(MaybeGzip::new).map_err(unreadable(path))?;
     let header_limit = &Cell::new(MAX_HEADER);
+
     let mut archive = tar::Archive::new(Input { inner, position: 0, length, header_limit });
     for (position, entry) in archive.entries().map_err(damaged)?.enumerate() {
         let mut entry = entry.map_err(damaged)?;
@@ -112,6 +113,7 @@ fn scan(
             return Ok(false);
         }
     }
+
     // Only padding is left, but gzip has its checksum at the very end.
     header_limit.set(u64::MAX);
     let mut input = archive.into_inner();
@@ -145,6 +147,7 @@ fn add_entry(
     if path.len().max(target.len()) > MAX_PATH {
         return refuse("a path is too long");
     }
+
     let kind = entry.header().entry_type();
     let is_folder = kind.is_dir() || kind.as_byte() == b'D' || path.ends_with(b"/");
     let is_file = kind.is_file() || kind.is_contiguous() || kind.is_gnu_sparse();
@@ -200,6 +203,7 @@ pub(crate) fn read(path: &Path, files: &[usize], each: &mut OnFile<'_>) -> Resul
         }
         Ok(!pending.is_empty())
     })?;
+
     if pending.is_empty() {
         return Ok(());
     }

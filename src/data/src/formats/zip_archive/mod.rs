@@ -40,6 +40,7 @@ pub(crate) fn open<R: Read + Seek>(file: R) -> io::Result<Archive<R>> {
             input.replace_from(end.start, tail);
         }
     }
+
     let mut twin = input.clone();
     let archive = ZipArchive::new(input)?;
     // The end record may be too odd to correct. No header may follow the last one that the crate has read.
@@ -253,6 +254,7 @@ fn append_zip64(directory: &mut Vec<u8>, start: u64, count: u64) {
         (size, 8),
         (start, 8),
     ];
+
     let records = [
         (END64, &long[..]),
         (LOCATOR, &[(0, 4), (start + size, 8), (1, 4)]),

@@ -45,6 +45,7 @@ fn main_image(bytes: &[u8], target: Target) -> Result<Raster, ImageFlaw> {
     if has_alpha || edits().count() > MAX_EDITS {
         return Err(ImageFlaw::UNUSUAL_HEIC);
     }
+
     let mut image = joined(&items, item, target)?;
     for (kind, edit) in edits() {
         let value = edit.rest().first().ok_or_else(invalid_index)?;
@@ -95,6 +96,7 @@ fn joined(items: &Items<'_>, image: &Item<'_>, target: Target) -> Result<Raster,
     let Grid { tiles, counts: [across, down], size: [columns, height] } =
         Grid::of(items, image, &mut allowance).ok_or_else(invalid_index)?;
     let dims = target.check(height, columns, 3)?;
+
     let mut pixels = vec![[0; 3]; height * columns];
     let mut first_size = None;
     for (at, item) in tiles.into_iter().enumerate() {

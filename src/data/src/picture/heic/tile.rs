@@ -63,6 +63,7 @@ impl Tile {
         if frame.chroma_format_idc == HALF_CHROMA && (frame.width | frame.height) % 2 == 1 {
             return Err(damaged("a tile has an odd size"));
         }
+
         let stated = |item: &Item<'_>| item.properties_of(b"colr").find_map(Coding::of_property);
         let coding = stated(image).or_else(|| stated(item)).unwrap_or(sequence.coding);
         if !sequence.has_one_depth {
@@ -121,10 +122,12 @@ fn units<'a>(
         let (_kind, count) = (setup.number(8)?, setup.number(16)?);
         (0..count).try_for_each(|_| add(setup.counted(16)?))?;
     }
+
     let mut stream = Reader::new(bytes);
     while !stream.rest().is_empty() {
         add(stream.counted(length_bits)?)?;
     }
+
     let sets = [NalUnitType::Vps, NalUnitType::Sps, NalUnitType::Pps];
     units.retain(|NalUnit { nal_unit_type: kind, nuh_layer_id: layer, .. }| {
         *layer == 0 && (kind.is_vcl() || sets.contains(kind))
@@ -147,6 +150,7 @@ fn check(units: &[NalUnit<'_>], allowance: &mut Allowance) -> Result<Sequence, I
     if starts.count() > 1 || !stand_alone {
         return Err(ImageFlaw::UNUSUAL_HEIC);
     }
+
     let work = sequence.area.max(MIN_SLICE_WORK).saturating_mul(slices.clone().count());
     if work > allowance.work || sequence.area > MAX_AREA {
         return Err(damaged("its tiles are too large"));
@@ -223,6 +227,7 @@ impl ToRgb {
             9 => (2627, 593),
             _ => return None,
         };
+
         let own = |weight: i64| 2 * chroma * (WHOLE - weight) / WHOLE;
         let in_green = |weight: i64| (-own(weight) * weight / (WHOLE - red - blue)) as i32;
         let factors = [
@@ -272,18 +277,21 @@ impl Sequence {
         let (luma_depth, chroma_depth) = (bits.golomb()?, bits.golomb()?);
         let order_bits = bits.golomb()? + 4;
         let buffers = if bits.flag()? { sublayers + 1 } else { 1 };
+
         // The sizes of buffers and of blocks.
         bits.skip_golombs(3 * buffers + 6)?;
         let is_scaled = bits.flag()?;
         if is_scaled && bits.flag()? {
             skip_scaling_lists(bits)?;
         }
+
         let (_tools, has_raw_blocks) = (bits.number(2)?, bits.flag()?);
         if has_raw_blocks {
             bits.skip(8)?;
             bits.skip_golombs(2)?;
             bits.skip(1)?;
         }
+
         skip_references(bits, order_bits)?;
         let (_tools, has_usability) = (bits.number(2)?, bits.flag()?);
         let coding = if has_usability { coding(bits)? } else { Coding::UNSPECIFIED };

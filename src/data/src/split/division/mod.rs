@@ -61,6 +61,7 @@ impl Splitter<'_> {
         if self.is_test.is_none() {
             remarks.extend(self.leave_out_seen(&mut samples, &seen));
         }
+
         let share = self.reading.share();
         let mut splits = self.split(samples);
         let is_too_small = splits[1].is_empty() && (share > 0.0 || splits[0].is_empty());
@@ -71,6 +72,7 @@ impl Splitter<'_> {
             }
             warning = self.warning(&splits[1], &seen);
         }
+
         let held_out_share = if self.is_test.is_none() { share } else { 0.0 };
         let record = (!plan.is_unrecorded && self.hints.behaviour().has_stable_split).then(|| {
             let record = SplitRecord { rule: plan.rule, inherited, ..SplitRecord::default() };
@@ -115,6 +117,7 @@ impl Splitter<'_> {
         if cache.is_empty() || self.reading.test_only {
             return None;
         }
+
         let scheme = self.identities.scheme;
         let mut missing = cache.clone();
         let mut found = Vec::new();
@@ -124,11 +127,13 @@ impl Splitter<'_> {
             missing.remove(&fingerprint(sample.key));
             found.push(identity);
         }
+
         // A missing file is known if it comes back, but a missing row may be here in another spelling.
         if scheme.fingerprints == Scheme::FILES {
             let files = std::mem::take(&mut missing).into_iter();
             found.extend(files.map(|file| Identity::new(file, None)));
         }
+
         let threshold = threshold(self.reading.share());
         let seen =
             SeenSamples::of(found, scheme, &SeenSamples::default(), threshold, self.capacity);
@@ -149,6 +154,7 @@ impl Splitter<'_> {
         if matches!(overlap, Overlap::Avoid | Overlap::Report) {
             return None;
         }
+
         let groups_with = |status| -> BTreeSet<usize> {
             let found = samples.iter().filter(|sample| self.status(sample, seen) == status);
             found.map(|sample| self.related[sample.row]).collect()
@@ -166,6 +172,7 @@ impl Splitter<'_> {
             samples.retain(is_sure);
             verb = "may have";
         }
+
         let count = counted(before - samples.len(), self.noun);
         (samples.len() < before).then(|| {
             Remark::Other(format!("{count} left out: the model {verb} seen them, or related ones"))
@@ -188,6 +195,7 @@ impl Splitter<'_> {
                 *splits = stable::hold_out(all, &self.identities.by_row, share, &may_be_unseen);
             }
         }
+
         let noun = self.noun;
         let score = self.hints.score_name();
         let left = splits[1].len();

@@ -114,6 +114,7 @@ pub(crate) fn join_similar(
             break;
         }
     }
+
     // The least position would send large groups to the test split.
     let mut leaders = identities[..roots.len()].to_vec();
     for (identity, root) in identities.iter().zip(&roots) {
@@ -121,12 +122,14 @@ pub(crate) fn join_similar(
             identity.position.swap_bytes()
         });
     }
+
     for (identity, root) in identities.iter_mut().zip(roots) {
         identity.group = leaders[root].position;
     }
     if copies == 0 {
         return None;
     }
+
     Some(Remark::Other(format!(
         "{} with the same or nearly the same text as another, and held out only together with it (--group-by none parts them)",
         counted(copies, "row")

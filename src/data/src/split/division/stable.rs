@@ -70,6 +70,7 @@ pub(super) fn hold_out<'a>(
             sample: at,
         });
     }
+
     members.sort_unstable();
     let eligible: Vec<bool> = samples.iter().map(is_eligible).collect();
     let is_eligible = |group: &Group| group.iter().all(|member| eligible[member.sample as usize]);
@@ -77,6 +78,7 @@ pub(super) fn hold_out<'a>(
     let classes = count_classes(&groups, &samples, is_eligible);
     groups.retain(|group| is_eligible(group));
     let chosen = if share >= 1.0 { groups } else { choose(groups, classes, share) };
+
     let mut is_held_out = vec![false; samples.len()];
     for member in chosen.into_iter().flatten() {
         is_held_out[member.sample as usize] = true;
@@ -123,6 +125,7 @@ fn choose<'g>(mut groups: Vec<&'g Group>, mut classes: Vec<Class>, share: f64) -
             is_taken
         }));
     };
+
     let fits: &Rule<'_> = &|group, classes| {
         by_class(group).all(|(label, part)| classes[label].has_room(part.len(), share))
     };
@@ -132,6 +135,7 @@ fn choose<'g>(mut groups: Vec<&'g Group>, mut classes: Vec<Class>, share: f64) -
     take(&mut groups, &|group, classes| {
         by_class(group).any(|(label, _)| classes[label].lacks_groups(share)) && fits(group, classes)
     });
+
     // A class whose groups are all too large gets its smallest.
     groups.sort_unstable_by_key(|group| (group.len(), group[0].position));
     take(&mut groups, &|group, classes| {

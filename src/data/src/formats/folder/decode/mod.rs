@@ -75,6 +75,7 @@ impl Pass<'_> {
         if resizes.load(Ordering::Relaxed) {
             remarks.push(Remark::Resized);
         }
+
         let tones = hints.tones.unwrap_or_else(|| Tones {
             fast_decode: hints.fast_decode && findings.originals().any(Original::suits_fast_decode),
             ..findings.seen().tones()
@@ -85,6 +86,7 @@ impl Pass<'_> {
             findings = self.decode_all(tones, &resizes, watch)?;
             remarks.extend(others(tones.remarks()));
         }
+
         let dims = findings
             .dims()
             .map(|dims| if self.reading.colour { Dims { channels: 3, ..dims } } else { dims });

@@ -225,6 +225,7 @@ impl Work for Previewer<'_> {
             Err(flaw) => return Ok(Err(flaw)),
         };
         let hash = blake3::hash(bytes).into();
+
         // An unchanged image serves every frame.
         if target != Target::AsIs {
             self.keep(&mut image, &hash, &picture.original);

@@ -54,6 +54,7 @@ pub(super) fn assemble(
     let test = test.filter(|test| Some(*test) != train);
     let classes = all_classes(tree, &labels, [train, test], test_only)?;
     let by_name = NameIndex::new(&Vec::from_iter(classes.iter().map(|name| composed(name))));
+
     let mut splits = [Vec::new(), Vec::new()];
     let mut unlabelled = BTreeSet::new();
     for ((image, label), path) in images.into_iter().zip(&labels.of_images).zip(paths) {
@@ -78,6 +79,7 @@ pub(super) fn assemble(
             }
         }
     }
+
     for _ in labels.lists..lists.len() {
         left.count(&format!("not {noun}s"));
     }
@@ -147,6 +149,7 @@ fn all_classes(
             BTreeSet::from_iter(labels.of_images.iter().flatten().map(|label| &label.class));
         return Ok(cells.into_iter().cloned().collect());
     }
+
     let mut names = classes(tree, labels, train.or(test), test_only)?;
     if test_only && test.is_some() {
         // An evaluation names the classes that its model lacks.
@@ -173,6 +176,7 @@ fn classes(
         .flatten()
         .filter(|label| label.split.is_some() && label.split == split);
     let mut names: BTreeSet<&String> = own.map(|label| &label.class).collect();
+
     // Two spellings that look the same are one class.
     let mut seen = BTreeSet::new();
     names.retain(|name| seen.insert(composed(name)));

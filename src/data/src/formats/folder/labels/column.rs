@@ -107,6 +107,7 @@ impl Rows<'_> {
         let flags = Vec::from_iter(others.iter().copied().filter(|at| self.table.is_flag(*at)));
         let best = others.iter().filter_map(|at| list_rank(&self.header[*at])).min();
         let with_one = OneHot::new(self.header, &flags).rows_with(&self.table, 1);
+
         // A class may be called `label`. Among other columns, flags may as well describe the image.
         let are_classes = self.is_one_hot
             || (flags.len() > 2 && with_one == self.table.rows())
@@ -115,6 +116,7 @@ impl Rows<'_> {
         if flags.len() > 1 && are_classes {
             return self.one_hot(&flags);
         }
+
         let mut candidates = others.clone();
         candidates.retain(|at| match best {
             Some(_) => list_rank(&self.header[*at]) == best,
@@ -124,6 +126,7 @@ impl Rows<'_> {
         if self.hints.behaviour().weighs_label_columns && candidates.iter().any(is_named) {
             candidates.retain(is_named);
         }
+
         let first = *candidates.first().ok_or(LabelError::NoLabels)?;
         if !candidates[1..].iter().all(|at| self.table.are_alike(first, *at)) {
             let names = listed(candidates.iter().map(|at| self.title(*at)));
@@ -136,6 +139,7 @@ impl Rows<'_> {
                 LabelError::Unclear(why)
             });
         }
+
         // Of a class's number and its name, the name tells more.
         let named = others.iter().copied().filter(|at| list_rank(&self.header[*at]).is_some());
         let mut twins = candidates
@@ -165,6 +169,7 @@ impl Rows<'_> {
         for cell in self.table.column(column) {
             labels.push(if marks.contains(&cell) { String::new() } else { plain(cell) });
         }
+
         let values: BTreeSet<&str> = labels.iter().map(String::as_str).collect();
         if let Some(odd) = values.iter().find(|value| is_quantity(value) || value.len() > MAX_LABEL)
         {
@@ -175,12 +180,14 @@ impl Rows<'_> {
                 "has values such as `{odd:.40}` in {name}; give classes there{advice}"
             )));
         }
+
         let mut counts = BTreeMap::new();
         for label in
             labels.iter().filter(|label| self.hints.refuses_quantities() && !label.is_empty())
         {
             *counts.entry(label.clone()).or_default() += 1;
         }
+
         // Numbers without a header are the classes of a research set.
         let header = &self.header[column];
         if !header.is_empty()
@@ -188,6 +195,7 @@ impl Rows<'_> {
         {
             return Err(error(format!("has no classes in {name}: {reason}")));
         }
+
         let are_tags = words(&self.header[column]) == ["tags"];
         if let Some(row) = labels.iter().position(|label| is_several(label, &values, are_tags)) {
             return Err(error(self.several(row, &labels[row])));
@@ -211,6 +219,7 @@ impl Rows<'_> {
                 }
             }
         }
+
         Ok(Column {
             labels,
             name: "the columns of 0 and 1".to_owned(),
@@ -300,12 +309,14 @@ impl Rows<'_> {
         if self.hints.label.is_none() && list_rank(header).is_none() && !is_alone {
             return None;
         }
+
         let numbers =
             Vec::from_iter((0..self.table.rows()).filter_map(|row| self.number_at(row, column)));
         let mut counts = BTreeMap::new();
         for number in &numbers {
             *counts.entry(number.to_string()).or_default() += 1;
         }
+
         let has_fraction = numbers.iter().any(|number| number.fract() != 0.0);
         let is_varied = counts.len() > MANY_LABELS && counts.len() * 2 > numbers.len();
         let is_named = self.hints.label.is_some() || list_rank(header).is_some();
@@ -321,6 +332,7 @@ impl Rows<'_> {
             let columns = self.hints.label_columns.iter().map(|name| self.find(name));
             return Ok(self.flags(columns.collect::<Result<_, _>>()?));
         }
+
         let (mut flags, mut others): (Vec<_>, Vec<_>) =
             self.others().into_iter().partition(|column| self.table.is_label_flag(*column));
         // Roboflow has this column for images without a label.
@@ -444,6 +456,7 @@ pub(super) fn united<'a>(cells: impl Iterator<Item = &'a str>, form: &TargetForm
             (_, SampleTarget::Number(number)) => numbers.push(number),
         }
     }
+
     // The order of the rows must not change the rounding, and the sum of large numbers must stay finite.
     numbers.sort_by(f64::total_cmp);
     let Some((least, most)) = numbers.first().zip(numbers.last()) else {

@@ -311,6 +311,7 @@ fn names_column(
             leftmost: Reverse(column),
         });
     }
+
     let most = columns.iter().map(|column| column.matches).max().filter(|most| *most > 0)?;
     columns.retain(|column| column.has_endings || column.matches * 2 > most);
     let Reverse(best) = columns.into_iter().max()?.leftmost;

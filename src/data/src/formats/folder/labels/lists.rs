@@ -60,6 +60,7 @@ impl<'a> Lists<'a> {
             all.reasons.insert("there is no list of labels".to_owned());
             return Ok(all);
         }
+
         let finder = Finder::new(images);
         let folders = NameIndex::new(folders);
         let locations: Vec<_> = files.iter().map(|file| &file.location).collect();
@@ -78,6 +79,7 @@ impl<'a> Lists<'a> {
             }
             entries <= MAX_ENTRIES
         })?;
+
         if entries > MAX_ENTRIES {
             let reason = "its lists have too many rows; keep only one of them";
             return Err(tree.choice_error(reason.to_owned()));
@@ -127,6 +129,7 @@ impl<'a> Lists<'a> {
                 }
             }
         }
+
         for column in &mut joined {
             column.cells = images.iter().map(|image| column.cells[(*image)?].clone()).collect();
         }
@@ -251,6 +254,7 @@ fn join(lists: &[(&List<'_>, &Column)], images: &[Path], hints: &Hints) -> Resul
             }
         }
     }
+
     // Another list may have settled a tie.
     ties.retain(|image| claims[*image].is_none());
     let paths =
@@ -308,6 +312,7 @@ impl<'a> Verdict<'a> {
             .collect();
         rows.retain(|(_, label)| !label.is_empty());
         rows.sort_by_key(|(image, _)| *image);
+
         let mut verdict = Self::default();
         let mut first_dispute = None;
         for rows in rows.chunk_by(|(one, _), (other, _)| one == other) {
@@ -332,10 +337,12 @@ impl<'a> Verdict<'a> {
                 }
             }
         }
+
         let is_multi_label = !list.may_have_votes || verdict.ties.len() > verdict.labels.len();
         let (Some((image, votes)), true) = (first_dispute, is_multi_label) else {
             return Ok(verdict);
         };
+
         Err(format!(
             "{} gives {} several labels ({}), where a file has one class; keep one label for each, or learn them all (--task multilabel)",
             list.name(),

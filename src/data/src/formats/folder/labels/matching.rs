@@ -129,6 +129,7 @@ impl<'a> Finder<'a> {
         if images.len() > MAX_ALIKE {
             return Match::Several(images[0], images[1]);
         }
+
         // The images of two splits often have the same numbers.
         let in_path = named.split().or(list.split());
         let mut fitting = Vec::new();
@@ -152,6 +153,7 @@ impl<'a> Finder<'a> {
             };
             fitting.push((fit, at));
         }
+
         fitting.sort_unstable();
         match fitting[..] {
             [] => Match::None,

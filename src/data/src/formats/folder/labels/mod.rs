@@ -91,6 +91,7 @@ pub(crate) fn inventory(
         }
         (set, _) => set?,
     };
+
     if set.target.is_none() && !hints.expects_classes() {
         return Err(tree.choice_error(needs_list("its folders are classes", hints)));
     }
@@ -125,6 +126,7 @@ fn labelled(
     if !hints.behaviour().finds_labels_beyond_folders || (is_settled && !lacks_tests) {
         return by_folders;
     }
+
     let mut survey = match walk::survey(tree, hints) {
         Ok(survey) => survey,
         Err(error) if folders == Folders::Splits => return Err(error),
@@ -235,6 +237,7 @@ impl Sources<'_> {
                 labels => labels.map_err(|(NoLabels::Absent(why) | NoLabels::Refused(why))| why),
             },
         };
+
         labels.map(Choice::Other).map_err(|why| match (&hints.label, hints.labels) {
             (Some(column), _) => {
                 format!("--target {}: {why}; name a column of the list of labels", shown(column))
@@ -265,12 +268,14 @@ impl Sources<'_> {
             }
             Err(NoLabels::Refused(why)) => return Ok(not(&format!("a list ({why})"))),
         };
+
         if folders.may_be_classes()
             || seen.is_unclear
             || (folders == Folders::Containers && seen.is_in_split)
         {
             return Ok(Choice::Folders(None));
         }
+
         let labels = match names::read(self.paths, self.known) {
             Ok(labels) if self.beat_the_folders(&labels) => labels,
             Ok(_) => return Ok(Choice::Folders(None)),
@@ -286,6 +291,7 @@ impl Sources<'_> {
         if is_settled {
             return Ok(Choice::Folders(None));
         }
+
         let names = listed(seen.classes.iter().map(|name| format!("{}/", shown(name))));
         Err(format!(
             "the classes may be the folders ({names}) or {}; sort the files into one folder for each class (or give --labels folders or --labels names)",
@@ -356,6 +362,7 @@ fn tells_more(labels: &Labels, paths: &[Path], seen: &Seen, failed: bool, kind: 
             *counts.entry((folder, &label.class)).or_default() += 1;
         }
     }
+
     let total: usize = counts.values().sum();
     // As where `images/` has the set, and `figures/` lies beside it.
     let are_in_containers = counts.keys().all(|(folder, _)| is_container(folder));

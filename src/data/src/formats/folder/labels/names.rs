@@ -43,10 +43,12 @@ pub(super) fn read(paths: &[Path], known: &[String]) -> Result<Labels, String> {
         paths.iter().map(|path| if is_used(path) { label(path.file()) } else { None }).collect();
     let training =
         paths.iter().zip(&found).filter(|(path, _)| is_used(path) && split(path) == first);
+
     let mut classes = BTreeMap::<String, Class<'_>>::new();
     for spelling in training.clone().filter_map(|(_, label)| label.as_ref()) {
         classes.entry(folded(spelling)).or_insert(Class { spelling, images: 0 }).images += 1;
     }
+
     let is_known = |name: &str| position(known, name).is_some();
     classes.retain(|name, class| class.images > 1 || is_known(name));
     let class = |label: &Option<String>| Some(classes.get(&folded(label.as_ref()?))?.spelling);
@@ -64,6 +66,7 @@ pub(super) fn read(paths: &[Path], known: &[String]) -> Result<Labels, String> {
         let name = odd.or(example).map(|(path, _)| path.file()).unwrap_or_default();
         return Err(format!("file names such as {} do not tell classes apart", shown(name)));
     };
+
     let of_images = paths.iter().zip(&found).map(|(path, label)| {
         Some(Label { class: class(label)?.clone(), split: Some(split(path)) })
     });

@@ -145,6 +145,7 @@ impl Finder<'_> {
             (None, [only]) => self.within(&self.list(only), depth - 1)?.map(|set| (*only, set)),
             (None, _) => return self.flat(entries).map(Some),
         };
+
         Ok(inner.map(|(wrapper, mut set)| {
             set.others.extend(without(entries, &[Some(wrapper)]));
             set
@@ -174,6 +175,7 @@ impl Finder<'_> {
         if classes == 0 || rivals == 2 || (rivals == 1 && (are_dates || classes == 1)) {
             return None;
         }
+
         let remark = (rivals == 1).then(|| {
             format!("{} is taken as the training split (rename it if it is a class)", prefix(train))
         });
@@ -220,6 +222,7 @@ impl Finder<'_> {
         if !self.hints.behaviour().finds_splits_by_content {
             test = None;
         }
+
         let mut set = self.of_splits(entries, [None, test])?;
         let classes = std::mem::take(&mut set.others);
         let with_images: Vec<_> = folders(&classes)
@@ -239,6 +242,7 @@ impl Finder<'_> {
             ));
             return Ok(set);
         }
+
         let split_names = [&TRAIN_NAMES[..], &TEST_NAMES].concat();
         let remark = match named(&classes, &split_names).first() {
             Some(class) => Some(format!("{} is taken as a class", prefix(class))),
@@ -286,6 +290,7 @@ impl Finder<'_> {
         {
             return Vec::new();
         }
+
         let Some((original, variants)) = variants::folders(entries) else {
             return Vec::new();
         };
@@ -293,6 +298,7 @@ impl Finder<'_> {
         let with_heic = self.hints.behaviour().reads_heic;
         let photos: BTreeSet<_> =
             variants::images(&own, with_heic).map(|file| variants::photo_of(file).name).collect();
+
         let mut repeating = Vec::new();
         for folder in variants {
             let inner = self.list(folder);
@@ -344,6 +350,7 @@ impl Finder<'_> {
         {
             return Ok(false);
         }
+
         if let Some(named) = self.hints.labels {
             return Ok(named == LabelSource::InnerFolders);
         }
@@ -361,6 +368,7 @@ impl Finder<'_> {
             }
             inner.extend(folders(&entries).cloned());
         }
+
         match judge_nesting(outer, &inner) {
             Outer::Classes => Ok(false),
             Outer::Parts => Ok(true),
@@ -502,6 +510,7 @@ fn judge_nesting(outer: &[Entry], inner: &[Entry]) -> Outer {
     if !repeat || stems.len() != 1 {
         return Outer::Classes;
     }
+
     let stem = stem(&outer[0]);
     let is_named = |list| stem.iter().any(|word| has_word(list, word));
     // As in `subject1/session1`.

@@ -122,6 +122,7 @@ impl<'a> Blocks<'a> {
         if unread.is_empty() && *has_ended {
             return Ok(None);
         }
+
         let is_first = self.line == 1;
         // A footer has to lie in one block.
         let is_last = *has_ended && unread.len() < 2 * self.block_bytes;
@@ -134,16 +135,19 @@ impl<'a> Blocks<'a> {
         if is_cut && row_bytes < MAX_ROW_BYTES {
             return self.next_within(2 * row_bytes);
         }
+
         self.line = line;
         if records.is_truncated() {
             return Err(too_many_columns(self.file));
         }
+
         unread.drain(..taken);
         if unread.is_empty() && !*has_ended {
             let reason =
                 format!("a row has more than {} MiB; shorten its cells", MAX_ROW_BYTES >> 20);
             return Err(refused_at(self.file, self.line - 1, reason));
         }
+
         let part = Part { records: &records, start: &self.start, is_first, is_last };
         let layout = Layout::of_part(part, self.syntax.width, self.expected);
         self.quotes = self.quotes.and(records.quotes());

@@ -89,6 +89,7 @@ impl PartDecoder {
                 }
             }
         }
+
         if let Some(decoder) = &mut self.decoder {
             text.reserve(decoder.max_utf8_buffer_length(bytes.len()).unwrap_or(0));
             // With that much room, it takes all bytes.
@@ -113,6 +114,7 @@ fn detect<'a>(bytes: &'a [u8], known: &[&str]) -> Charset<'a> {
     if let Ok(text) = std::str::from_utf8(bytes) {
         return Charset::Utf8(text);
     }
+
     let words = bytes
         .split(|byte| b",;\t\r\n\"".contains(byte))
         .filter(|word| !word.is_ascii())
@@ -162,6 +164,7 @@ fn guess(words: &[&[u8]], known: &[&str]) -> &'static Encoding {
         }
         usual => usual,
     };
+
     // The last of equally good ones wins.
     USUAL
         .into_iter()

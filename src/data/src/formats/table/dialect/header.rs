@@ -113,6 +113,7 @@ impl Layout {
         let footer =
             (last_rows..records.count()).rev().take_while(|row| is_last && table.is_footer(*row));
         let end = footer.last().unwrap_or(records.count());
+
         // Any line may be a text, if that is all that a model reads.
         let are_texts = names.len() == 1
             && expected.texts.is_empty()
@@ -266,6 +267,7 @@ impl<'a> Table<'a> {
         let Some(text) = ["#", "//", "%"].iter().find_map(|mark| first.strip_prefix(mark)) else {
             return false;
         };
+
         let fits = match self.kinds.first() {
             Some(Kind::Categories(texts)) => {
                 texts.get(first) > Some(&1)
@@ -275,6 +277,7 @@ impl<'a> Table<'a> {
             Some(Kind::Other) => true,
             Some(Kind::Numbers(_)) | None => false,
         };
+
         if self.keeps_rows_that_fit && fits && self.records.width(row) == self.kinds.len() {
             return false;
         }
@@ -330,6 +333,7 @@ impl<'a> Kind<'a> {
                 *texts.entry(cell).or_default() += 1
             }
         }
+
         let words: usize =
             texts.iter().filter(|(text, _)| !is_missing(text)).map(|(_, count)| count).sum();
         let unique = texts.values().filter(|count| **count == 1).count();

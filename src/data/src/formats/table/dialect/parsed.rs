@@ -66,6 +66,7 @@ impl Expected {
         // These names stand in the header, not in the rows.
         let are_columns = task == Task::Regression || !hints.label_columns.is_empty();
         let classes = if are_columns { &[] } else { &hints.classes[..] };
+
         // Rows that are to be answered lack the flags, so only a training's header is known by them.
         let flags = if inputs.is_empty() { &hints.label_columns[..] } else { &[] };
         Self {
@@ -142,6 +143,7 @@ impl Parsed {
                     .chain(surplus),
             );
         }
+
         Self {
             records,
             header: kept

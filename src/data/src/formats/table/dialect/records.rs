@@ -326,6 +326,7 @@ impl<'a> Cursor<'a> {
         if !self.rest.as_bytes().first().is_some_and(u8::is_ascii_graphic) {
             self.rest = self.rest.trim_start_matches([' ', '\u{feff}']);
         }
+
         let mut quoted = Cow::Borrowed("");
         if self.rest.as_bytes().first() == Some(&self.syntax.quote) {
             let inner = &self.rest[1..];
@@ -354,6 +355,7 @@ impl<'a> Cursor<'a> {
                 self.quotes.faults += 1;
             }
         }
+
         // Cells are too short for a search with vectors to pay.
         let separator = self.syntax.separator;
         let end =
@@ -376,6 +378,7 @@ impl<'a> Cursor<'a> {
             let next = bytes[at + 1..].iter().find(|byte| **byte != b' ' || separator == b' ');
             next.is_none_or(|next| [separator, b'\n', b'\r'].contains(next))
         };
+
         let mut at = 0;
         loop {
             let next = memchr(quote, &bytes[at..]);
@@ -389,12 +392,14 @@ impl<'a> Cursor<'a> {
                 break;
             }
         }
+
         if mode == Mode::Strict {
             return ends_cell(at).then_some(at);
         }
         let Some((first, others)) = self.rest[..at].split_once(['\n', '\r']) else {
             return Some(at);
         };
+
         let cells = |line: &str| 1 + line.matches(char::from(separator)).count();
         let mut lines = others.split(['\n', '\r']).filter(|line| !line.is_empty());
         let last = lines.next_back().map_or(0, cells);

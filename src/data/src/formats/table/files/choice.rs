@@ -114,6 +114,7 @@ impl<'a> Contents<'a> {
         if !file_type::has_files(path) {
             return Ok(single);
         }
+
         let tree = match FileTree::open(path, Medium::AllFiles, hints) {
             // It may be a workbook, whose reader knows better what is wrong.
             Err(_) if file_type::is_zip(path) => return Ok(single),
@@ -190,6 +191,7 @@ impl<'a> Contents<'a> {
                 remark: None,
             });
         }
+
         let train = best(tables, |table| table.rank(&TRAIN_NAMES));
         let test = best(tables, |table| table.rank(&TEST_NAMES));
         let (first, is_test) = match (&train[..], &test[..]) {
@@ -201,6 +203,7 @@ impl<'a> Contents<'a> {
             ([], _) => (only(path, tables)?, false),
             _ => return Err(several(path, &train)),
         };
+
         let tests = if is_test { Vec::new() } else { tests_of(first, tables) };
         let is_named = first.rank(&TRAIN_NAMES).is_some_and(|rank| !rank.has_other_words);
         Ok(Choice {

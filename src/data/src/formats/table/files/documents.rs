@@ -75,6 +75,7 @@ pub(super) fn labelled(
     if !may_be_set || texts.is_empty() {
         return Ok(None);
     }
+
     let Some(tree) = &contents.tree else { return Ok(None) };
     let tree = tree.with_medium(medium);
     let label = named.or(hints.label.as_deref()).filter(|name| *name != DEFAULT_LABEL);
@@ -121,6 +122,7 @@ fn into_sheets(
     let group_name = listed
         .map(|column| column.name.as_str())
         .or((group_by == Some(&GroupBy::Folder)).then_some("folder"));
+
     let mut splits = [Records::default(), Records::default()];
     let mut unread = Vec::new();
     for (at, (file, text)) in files.iter().zip(read(tree, &files)?).enumerate() {
@@ -140,6 +142,7 @@ fn into_sheets(
             [&*path, &text, &composed(&set.classes[file.class])].into_iter().chain(group),
         );
     }
+
     let form = set.target.as_ref().map(|target| target.form.clone());
     let number = set.target.as_ref().filter(|target| target.form == TargetForm::Number);
     // The first two columns have their names already.

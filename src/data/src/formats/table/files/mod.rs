@@ -105,6 +105,7 @@ pub(super) fn tables(
     if let Some(documents) = documents::labelled(&contents, named, reading.test_only, hints)? {
         return Tables::of_documents(documents, reading, hints);
     }
+
     let expected = Expected::new(named, &reading.table, hints);
     let choice = contents.choose(reading.test_only)?;
     let sheet = open(&choice.first, &expected, reading, threshold, watch)?;
@@ -112,6 +113,7 @@ pub(super) fn tables(
         let reason = "it has only one column; separate the cells with commas, semicolons or tabs";
         return Err(sheet.error_at(None, None, reason.to_owned()));
     }
+
     let mut tests = Vec::new();
     let mut remarks = Vec::from_iter(others(choice.remark));
     let reads_tests = hints.behaviour().reads_more_table_formats || !choice.are_doubtful;
@@ -124,11 +126,13 @@ pub(super) fn tables(
             other => tests.push(other?),
         }
     }
+
     let (sheet, target) = with_target(sheet, &mut tests, named, reading, hints)?;
     let label_remarks = others([target.remark]).chain(target.doubt).collect();
     let targets = target.targets.as_ref();
     let labels =
         if has_names(targets) { sheet.as_cells().values(target.column) } else { BTreeSet::new() };
+
     let mut filter = RowFilter::new(&labels, targets, hints);
     let mut test = None;
     for other in tests {
@@ -205,6 +209,7 @@ fn with_target(
     let Some(one_hot) = candidates.one_hot() else {
         return candidates.choose().map(|target| (sheet, target));
     };
+
     let classes = one_hot.classes();
     for mut test in std::mem::take(tests) {
         let columns: Option<Vec<usize>> = classes.iter().map(|class| test.find(class)).collect();
@@ -214,6 +219,7 @@ fn with_target(
         }
         tests.push(test);
     }
+
     let sheet = sheet.with_one_hot(one_hot);
     let target = Candidates::new(&sheet, Some(OneHot::NAME), &reading.table, hints)?.choose()?;
     let remark = format!(
@@ -273,6 +279,7 @@ fn with_splits(
         let split = splits.split(sheet.cell(row, splits.index));
         labels.entry(split).or_default().insert(sheet.cell(row, label));
     }
+
     let trained = labels.remove(&Some(Split::Train))?;
     let test = labels
         .iter()

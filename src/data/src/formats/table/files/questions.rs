@@ -68,6 +68,7 @@ pub(in crate::formats::table) fn open(
         findings: Findings::default(),
     };
     let column = Column::source(inputs);
+
     let mut root = PathBuf::new();
     let mut records = Records::default();
     let mut are_read = Vec::new();
@@ -98,12 +99,14 @@ pub(in crate::formats::table) fn open(
             return Err(too_much_text(path));
         }
     }
+
     if records.count() == 1 && records.cell(0, 1).contains('\n') {
         finder.findings.remarks.push(format!(
             "read as one text (for one on each line, begin with the line `{}`)",
             shown(column)
         ));
     }
+
     let samples =
         Selection::from_records(&records, |row| (!are_read[row]).then_some(Reason::Unreadable));
     let parsed = Parsed {
@@ -167,6 +170,7 @@ impl Finder<'_> {
         {
             return Ok(documents);
         }
+
         let sheet = table?;
         if sheet.file() != path {
             self.findings.remarks.push(format!("read {}", shown_path(sheet.file())));
@@ -205,6 +209,7 @@ impl Finder<'_> {
                 vec![(name.to_string_lossy().into_owned(), text)],
             )));
         };
+
         let tree = tree.with_medium(Medium::AllTexts);
         let (mut files, mut left) = all_files(&tree, Behaviour::default())?;
         for _ in files.extract_if(.., |file| {
@@ -212,6 +217,7 @@ impl Finder<'_> {
         }) {
             left.count("with earlier answers");
         }
+
         let has_texts = files.iter().any(|file| Medium::Texts.takes(file.file_name()));
         let has_table = contents.sure_table().is_some();
         if files.is_empty()
@@ -219,6 +225,7 @@ impl Finder<'_> {
         {
             return Ok(None);
         }
+
         if has_table && let Some(table) = table {
             return Err(refused(
                 path,
@@ -228,6 +235,7 @@ impl Finder<'_> {
                 ),
             ));
         }
+
         self.findings
             .remarks
             .extend(tree.remarks().iter().map(Remark::to_string).chain(left.remark()));

@@ -113,12 +113,14 @@ impl Wording {
         let cells =
             cells.take(RARE * MAX_CELLS).inspect(|_| rows += 1).filter(|cell| !cell.is_empty());
         let cells = Vec::from_iter(cells.take(MAX_CELLS));
+
         let mut count = WordCount::default();
         for cell in &cells {
             if cell.contains(char::is_alphabetic) && !is_path(cell) {
                 count.add(cell);
             }
         }
+
         let mean = count.all as f64 / cells.len().max(1) as f64;
         if mean < ANNOUNCED_WORDS
             || cells.len() * RARE < rows
@@ -126,6 +128,7 @@ impl Wording {
         {
             return None;
         }
+
         let distinct = BTreeSet::from_iter(&cells).len();
         let is_varied = distinct > 1 && distinct * 2 > cells.len();
         let are_phrases = mean >= PHRASE_WORDS && count.capitalized * 3 <= count.all * 2;

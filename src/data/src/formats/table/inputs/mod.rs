@@ -68,6 +68,7 @@ pub(super) fn fit(
     for column in ignored {
         unused.insert(column?, "--ignore");
     }
+
     if !hints.is_detailed {
         return each_column(
             sheet,
@@ -77,6 +78,7 @@ pub(super) fn fit(
             watch,
         );
     }
+
     let sample = Sample::of(rows);
     let (mut profiles, unused) = each_column(
         sheet,
@@ -88,6 +90,7 @@ pub(super) fn fit(
         },
         watch,
     )?;
+
     profiles.sort_by_key(|profile| matches!(profile, Profile::FreeText { .. }));
     let count = if sheet.is_sample() { sheet.all_rows() } else { rows.len() };
     let ramps = (count.isqrt() / 4).clamp(2, MAX_RAMPS);
@@ -131,6 +134,7 @@ fn each_column<T: Send + Sync>(
             Err(reason) => drop(left.insert(column, reason)),
         }
     }
+
     if inputs.is_empty() {
         let remark =
             roles::left_out(sheet, &left).unwrap_or_else(|| "the texts are not read".to_owned());
@@ -188,6 +192,7 @@ fn profiles(sheet: &Sheet, column: usize, rows: &Sample<'_>, hints: &Hints) -> F
         let profile = Profile::of_numbers(&Column::name_for_numbers(name), found);
         return profile.map(|profile| vec![profile]).ok_or(CONSTANT);
     }
+
     let texts = rows.some.iter().map(|&row| sheet.text(row, column));
     let first =
         rows.by_hash.iter().map(|&row| sheet.text(row, column)).filter(|text| !text.is_empty());
@@ -198,6 +203,7 @@ fn profiles(sheet: &Sheet, column: usize, rows: &Sample<'_>, hints: &Hints) -> F
             if wording.is_some_and(|wording| wording.is_varied) { PHRASES } else { reason }
         });
     };
+
     let mut profiles = Vec::new();
     for part in parts {
         let numbers = texts.clone().filter_map(|text| part.read(text).flatten());
@@ -317,6 +323,7 @@ impl Profile {
             *spellings.entry(text).or_default() += 1;
             rows += 1;
         }
+
         let mut merged = BTreeMap::<String, Category<'_>>::new();
         for (text, count) in spellings {
             let category = merged.entry(folded(text)).or_default();
@@ -326,6 +333,7 @@ impl Profile {
                 category.rows_so_spelt = count;
             }
         }
+
         if merged.len() < 2 {
             return Err(CONSTANT);
         }

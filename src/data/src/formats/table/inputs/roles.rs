@@ -36,6 +36,7 @@ pub(in crate::formats::table) fn of_columns(
     if sheet.has_documents() {
         return Vec::new();
     }
+
     let by_column = BTreeMap::from_iter(
         Column::by_source(inputs).map(|own| (sheet.find(Column::source(own)), own)),
     );

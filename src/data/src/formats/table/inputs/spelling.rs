@@ -106,6 +106,7 @@ impl Scale {
         if !hints.behaviour().adapts_to_spellings || had_signs == sheet.has_percent_signs(column) {
             return Self::AsWritten;
         }
+
         let range = Column::training_range(inputs);
         let mut numbers = (0..sheet.rows()).filter_map(|row| sheet.number(row, column));
         if had_signs {
@@ -114,6 +115,7 @@ impl Scale {
                 && numbers.all(|number| number.abs() <= 1.0);
             return if are_fractions { Self::Doubtful } else { Self::AsWritten };
         }
+
         let fitting = |scale: Self| {
             numbers.clone().filter(|number| range.contains(&scale.apply(*number))).count()
         };

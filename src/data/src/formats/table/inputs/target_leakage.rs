@@ -37,6 +37,7 @@ pub(in crate::formats::table) fn remark(
     if rows.len() < MIN_ROWS {
         return None;
     }
+
     let found = Column::by_source(inputs)
         .filter(|column| leaks(sheet, column, *label, rows, hints))
         .take(MAX_NAMED);
@@ -68,6 +69,7 @@ fn leaks(
         }));
         return pairs.len() * 2 > rows.len() && correlation(&pairs).abs() >= LEAKING_CORRELATION;
     }
+
     let is_date = column[0].name != Column::source(column);
     let mut cells = Vec::new();
     for &Sample { row, label, .. } in rows {
@@ -138,6 +140,7 @@ fn gives_label(mut rows: Vec<Labelled<'_>>) -> bool {
         wrong += equal.len() - majority.rows;
         label_of_range = label;
     }
+
     let others = rows.len() - overall.rows;
     let recurring = rows
         .chunk_by(|a, b| a.cell == b.cell)

@@ -55,12 +55,14 @@ pub(in crate::formats::table) fn choose(
             found.into_iter().map(|(_, column)| column).take(MAX_TEXT_COLUMNS).collect()
         }
     };
+
     if columns.len() > MAX_TEXT_COLUMNS {
         let reason = format!(
             "--text takes at most {MAX_TEXT_COLUMNS} columns; name fewer, or join them into one"
         );
         return Err(sheet.error_at(None, None, reason));
     }
+
     let mut names = Vec::new();
     for column in columns {
         let name = &sheet.names()[column];
@@ -92,6 +94,7 @@ fn detect(
     if sheet.has_documents() {
         return announces_text(name).then_some(0.0);
     }
+
     let mut cells = table.by_hash().map(|row| sheet.text(row, column));
     let wording = Wording::new(cells.clone())?;
     // A question of a survey may end in any word.
@@ -100,6 +103,7 @@ fn detect(
         return (wording.is_varied && agreement(cells.zip(labels)) >= TELLING)
             .then_some(wording.mean);
     }
+
     let are_categories = hints.text == TextColumns::Detected
         && !announces_text(name)
         && has_fixed_sentences(table, column)

@@ -147,6 +147,7 @@ fn scan_all(
     {
         scan.add(test, None, job.compared_texts, remarks, watch)?;
     }
+
     if let Some(collector) = scan.collector.take() {
         return Ok((job.collected(collector)?, first_count));
     }
@@ -229,6 +230,7 @@ impl Spellings {
         if let Some(number) = self.numbers.get(cell) {
             return Ok(*number);
         }
+
         self.bytes += cell.len();
         if self.cells.len() == MAX_SPELLINGS || self.bytes > MAX_LABEL_BYTES {
             let most = thousands(MAX_CLASSES as u64);
@@ -239,6 +241,7 @@ impl Spellings {
             let error = block.error_at(None, Some(column), reason);
             return Err(Refusal::no_classes(error, block.number(row, column).is_some()));
         }
+
         let number = self.cells.len() as u16;
         self.numbers.insert(cell.to_owned(), number);
         self.cells.push((block.line(row), cell.to_owned()));
@@ -280,6 +283,7 @@ impl<'a> Scan<'a> {
             texts,
             sketches: Vec::new(),
         };
+
         Self {
             of_sample,
             inputs,
@@ -344,6 +348,7 @@ impl<'a> Scan<'a> {
             watch(NUMBERS_READ + (WHOLE - NUMBERS_READ) * self.count() / (self.total + 1), WHOLE);
             Ok::<_, Refusal>(())
         })?;
+
         remarks.extend(others(
             sheet.remarks().into_iter().chain(left_out.remarks()).chain(encoder.remarks()),
         ));

@@ -32,6 +32,7 @@ pub(super) fn parse(
     let lines = (1..).zip(text.split(end).map(str::trim));
     let mut lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('%'));
     let attributes = attributes(file, &mut lines)?;
+
     let mut records = Records::default();
     for (number, line) in lines {
         let cells = match line.strip_prefix('{') {
@@ -54,6 +55,7 @@ pub(super) fn parse(
             );
         }
     }
+
     // Models of earlier versions know the columns by their numbers.
     let is_numbered = expected.are_numbered
         && attributes.iter().all(|attribute| attribute.name.parse::<usize>().is_err());
@@ -158,6 +160,7 @@ fn value<'a>(rest: &mut &'a str, is_end: impl Fn(char) -> bool) -> Cow<'a, str> 
         *rest = letters.as_str();
         return Cow::Owned(value);
     }
+
     let bare = &text[..text.find(is_end).unwrap_or(text.len())];
     let mut signs = bare.match_indices('%').map(|(at, _)| at);
     let comment = signs.find(|at| *at > 0 && !is_percent_sign(bare, *at));

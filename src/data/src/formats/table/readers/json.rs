@@ -64,6 +64,7 @@ pub(super) fn parse(
     {
         return table.of_pairs(&pairs, expected);
     }
+
     let mut line = 1;
     let mut counted_to = 0;
     for value in serde_json::Deserializer::from_str(text).into_iter::<&RawValue>() {
@@ -206,6 +207,7 @@ impl<'a> Objects<'a> {
         if new == MAX_PIXELS {
             return Err(too_many_columns(self.file));
         }
+
         let previous = self.order.iter().rposition(|column| Some(*column) == before);
         self.order.insert(previous.map_or(0, |position| position + 1), new);
         self.keys.push(key.clone());
@@ -236,6 +238,7 @@ impl<'a> Objects<'a> {
         );
         let nested: Vec<String> = self.nested.iter().map(name).collect();
         self.order.retain(|column| !self.nested.contains(column));
+
         // Without its label, another column would be learnt by mistake.
         let has_label = self.order.iter().any(|column| label_rank(&name(column)) == Some(0));
         let is_guessed = expected.names.len() == expected.text_names.len()
@@ -260,6 +263,7 @@ impl<'a> Objects<'a> {
                 format!("`{}` holds JSON lists or objects; {FLAT_ROWS}{advice}", shown(name));
             return Err(refused(self.file, reason));
         }
+
         if self.order.is_empty() {
             return Err(refused(self.file, format!("it is JSON without rows; {FLAT_ROWS}")));
         }
@@ -291,6 +295,7 @@ fn without_non_numbers(text: &str) -> Cow<'_, str> {
         return Cow::Borrowed(text);
     }
     let bytes = text.as_bytes();
+
     let mut valid = String::new();
     let mut at = 0;
     let mut copied = 0;

@@ -180,11 +180,13 @@ impl LongFile {
         if length.lines <= threshold.rows && length.bytes <= threshold.bytes.min(MAX_CELLS as u64) {
             return Ok(None);
         }
+
         let path = table.path();
         let max_rows = if expected.is_question { usize::MAX } else { MAX_SET_SAMPLES };
         if length.certain_rows.saturating_sub(table.shards().len()) > max_rows {
             return Err(too_many_rows(path));
         }
+
         memory::require(WORKING_BYTES).map_err(unreadable(path))?;
         let long = Self {
             table: table.clone(),
@@ -202,12 +204,14 @@ impl LongFile {
         if !is_long(length.lines) {
             return Ok(None);
         }
+
         let wanted = SAMPLE_ROWS.min(SAMPLE_CELLS / columns.max(1));
         let mut by_bytes = length.bytes.div_ceil(SAMPLE_BYTES);
         if threshold.rows == LOADED_ROWS {
             // Then the format of a table seldom changes its sample.
             by_bytes = by_bytes.next_power_of_two();
         }
+
         let stride = by_bytes.max(length.lines.div_ceil(wanted) as u64);
         let mut sample = Records::default();
         let mut left_out = LeftOut::default();
@@ -233,6 +237,7 @@ impl LongFile {
             watch(SPLIT.min(rows / length.lines.div_ceil(SPLIT).max(1)), WHOLE);
             if rows > max_rows { Err(too_many_rows(path)) } else { Ok(()) }
         })?;
+
         if !is_long(all_records.max(rows + 1).max(empty_records)) {
             return Ok(None);
         }

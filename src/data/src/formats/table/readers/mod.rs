@@ -68,6 +68,7 @@ pub(super) fn parse(
         }
         Content::Other(bytes) => bytes,
     };
+
     let (text, remark) = dialect::decode(file, &bytes, expected)?;
     let is_only_csv = !expected.behaviour.reads_more_table_formats;
     let mut parsed = if !is_only_csv && json::is_json(&text) {

@@ -75,6 +75,7 @@ impl Header {
         let roles: Vec<Role> = flags.iter().map(|cell| role(cell)).collect::<Option<_>>()?;
         let has_words = flags.contains(&"class")
             || types.iter().any(|cell| ["continuous", "discrete"].contains(cell));
+
         // A list of values stands for `discrete`. Without those words, one with brackets is more likely a unit.
         let are_types = types.iter().all(|cell| {
             TYPES.contains(cell)
@@ -91,6 +92,7 @@ impl Header {
         if !is_header {
             return None;
         }
+
         let mut columns = Vec::new();
         for ((name, role), kind) in records.cells(0).zip(roles).zip(&types) {
             let is_text = role == Role::Input && ["s", "string", "text", "basket"].contains(kind);
@@ -125,6 +127,7 @@ impl Header {
                 is_used || expected.is_question || expected.needs(name)
             })
             .collect();
+
         let mut rows = Records::default();
         for row in self.rows..records.count() {
             let cells = records.cells(row).enumerate();
@@ -134,6 +137,7 @@ impl Header {
                 kept.map(|(_, cell)| if MISSING.contains(&cell) { "" } else { cell }),
             );
         }
+
         let kept_columns = (0..is_kept.len()).filter(|column| is_kept[*column]);
         let numeric = kept_columns.enumerate().filter(|(_, column)| numeric.contains(column));
         let numeric = numeric.map(|(position, _)| position).collect();
@@ -150,6 +154,7 @@ impl Header {
             }
             kept.push(name);
         }
+
         let mut parsed = Parsed { label, numeric, ..Parsed::of_rows(kept, rows, self.separator) };
         if !left.is_empty() {
             let columns = counted(left.len(), "column");

@@ -109,6 +109,7 @@ fn read<E: From<DataError>>(
         outcome = after_row(&mut records);
         outcome.is_ok()
     });
+
     read.map_err(refusal(file))?;
     outcome?;
     for skipped in line..parquet.rows() {

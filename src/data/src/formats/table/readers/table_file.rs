@@ -170,6 +170,7 @@ impl TableFile {
                 length,
             ));
         }
+
         if !file.exists() {
             return Err(DataError::Absent { path: file.clone() });
         }
@@ -206,6 +207,7 @@ fn only_table(file: &Path, zip: &Archive<Cursor<&[u8]>>) -> Result<Option<usize>
             }
         }
     }
+
     match (workbook, best) {
         (Some(XLSX), _) => Ok(None),
         (Some(form), _) => Err(DataError::Form { path: file.to_owned(), form }),
@@ -313,6 +315,7 @@ impl Joiner {
                 cells.chain(records.cells(row).skip(columns.len())),
             );
         }
+
         all.numeric.extend((0..columns.len()).filter(|at| part.numeric.contains(&columns[*at])));
         self.lines = self.lines.max(self.offset + last_line(&part));
         for remark in part.remarks {

@@ -77,6 +77,7 @@ pub(super) fn parse(
     });
     let names: Vec<String> = sheets.take(MAX_SHEETS).map(|sheet| sheet.name.clone()).collect();
     let wanted = if expected.is_question { &TEST_NAMES[..] } else { &TRAIN_NAMES };
+
     let mut best: Option<Candidate<'_>> = None;
     let mut filled = Vec::new();
     for name in names {
@@ -93,16 +94,19 @@ pub(super) fn parse(
             best = Some(candidate);
         }
     }
+
     let empty = "the workbook has no visible sheet with values; open it in Excel and save it again";
     let Candidate { name, mut grid, .. } = best.ok_or_else(|| refused(file, empty))?;
     if interprets && extras.has_merges {
         grid = grid.unmerged(merges(file, &mut workbook, &name)?)?;
     }
+
     let mut parsed = arranged(&grid, expected)?;
     if interprets && extras.has_formulas {
         let uncomputed = uncomputed_formulas(file, &mut workbook, &name, &parsed)?;
         check_formulas(file, &grid, &uncomputed, &parsed, expected)?;
     }
+
     filled.retain(|other| *other != name);
     let others = if filled.is_empty() {
         String::new()
