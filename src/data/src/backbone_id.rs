@@ -3,7 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::frame::{Frame, MAX_PHOTO_SIDE, PHOTO_SIDE};
+use crate::{
+    frame::{Frame, MAX_PHOTO_SIDE, PHOTO_SIDE},
+    key::option_key,
+};
 
 /// The file of a pretrained backbone, by its content, and the way in which it turns a photo into features.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,7 +35,7 @@ pub struct BackboneId {
 impl BackboneId {
     /// The largest file of a network that has a name, in bytes.
     pub const MAX_BYTES: u64 = 256 << 20;
-    /// The same for the quantized file of any other.
+    /// The largest quantized file of any other network, in bytes.
     pub const MAX_ENCODER_BYTES: u64 = 1 << 30;
     /// The smallest side, which the last stage sees as one position.
     pub const MIN_SIDE: usize = 32;
@@ -116,7 +119,7 @@ impl BackboneId {
         self.side.is_none() && self.architecture.is_none()
     }
 
-    /// The same file, with the means of all four stages as features, for photos of `side` x `side` pixels. The side
+    /// This network with the means of all four stages as features, for photos of `side` x `side` pixels. The side
     /// is limited to 32 to 224.
     #[must_use]
     pub fn with_stages(self, side: usize) -> Self {
@@ -129,7 +132,7 @@ impl BackboneId {
         Self { side: Some(side.clamp(Self::MIN_SIDE, MAX_PHOTO_SIDE)), ..self }
     }
 
-    /// The same features of all stages, for photos that are squeezed into their square rather than cropped.
+    /// Sets whether photos are squeezed into their square rather than cropped. This needs a side.
     #[must_use]
     pub fn squeezed(self, squeezed: bool) -> Self {
         Self { squeezed: squeezed && self.side.is_some(), ..self }
@@ -186,6 +189,17 @@ impl BackboneId {
     #[must_use]
     pub fn is_resnet18(&self) -> bool {
         *self == Self::resnet18()
+    }
+
+    /// Its text in the key of a cache, which never changes.
+    #[doc(hidden)]
+    pub fn key(&self) -> String {
+        let Self { file, size, side, squeezed, jpeg, architecture, beside, encoder } = self;
+        let beside = option_key(beside.as_deref().map(Self::key));
+        format!(
+            "BackboneId {{ file: {file:?}, size: {size}, side: {side:?}, squeezed: {squeezed}, jpeg: {jpeg}, \
+             architecture: {architecture:?}, beside: {beside}, encoder: {encoder:?} }}"
+        )
     }
 
     /// Whether it is well formed. Check an untrusted id before its hash becomes a file name.

@@ -35,13 +35,13 @@ impl Frame {
         Self { side, resized: side, turn: Turn::First, is_squeezed: false }
     }
 
-    /// The same with another [`Turn`].
+    /// This frame with another [`Turn`].
     #[must_use]
     pub fn turned(self, turn: Turn) -> Self {
         Self { turn, ..self }
     }
 
-    /// The same square, which holds all of a photo if `is_squeezed`.
+    /// Sets whether the square holds all of a photo.
     #[must_use]
     pub fn squeezed(self, is_squeezed: bool) -> Self {
         Self { is_squeezed, ..self }
@@ -65,6 +65,19 @@ impl Frame {
     /// The values of its three planes.
     pub fn values(self) -> usize {
         3 * self.side * self.side
+    }
+
+    /// Its text in the key of a cache, which never changes.
+    #[doc(hidden)]
+    pub fn key(&self) -> String {
+        let Self { side, resized, turn, is_squeezed } = self;
+        let turn = match turn {
+            Turn::First => "First",
+            Turn::Last => "Last",
+        };
+        format!(
+            "Frame {{ side: {side}, resized: {resized}, turn: {turn}, is_squeezed: {is_squeezed} }}"
+        )
     }
 
     pub(crate) fn turns_first(self) -> bool {

@@ -6,6 +6,7 @@
 
 mod backbone_id;
 mod column;
+mod compat;
 mod contents;
 mod conventions;
 mod digits;
@@ -16,6 +17,7 @@ mod fixtures;
 mod formats;
 mod frame;
 mod images;
+mod key;
 #[doc(hidden)]
 pub mod label;
 mod limits;
@@ -42,9 +44,8 @@ pub use set::{
     Data, Split,
     arrays::ArrayError,
     batches::{BatchSizeError, Batches},
-    sample_kind::SampleKind,
 };
-pub use shape::Shape;
+pub use shape::{SampleKind, Shape};
 pub use source::{
     MOST_DIGITS, Source,
     choices::{DateOrder, GroupBy, LabelSource, SplitRule},
@@ -56,29 +57,31 @@ pub use store::rows::LostSampleError;
 #[doc(hidden)]
 pub use crate::{
     column::{ColumnRole, json as table_json},
+    compat::Rules,
     contents::{
         holds_documents, holds_table,
         names::{ORIGINS_FILE, UNSURE_FOLDER},
         table_ending,
     },
-    conventions::{Background, Details},
+    conventions::{Background, Baseline, Details},
     file_type::lfs_pointer,
     formats::{
-        csv::{
-            PredictionBlock, PredictionInput, PredictionRecord, Spreadsheet, column_names,
-            documents_as_csv, first_rows,
-        },
         folder::{
             FoundImage, ImageList, file_state, holds_any_file, image_paths, images_below,
             is_container, visit_images,
         },
-        png_writer::png_file,
+        spreadsheet::Spreadsheet,
+        table::{
+            PredictionBlock, PredictionInput, PredictionRecord, column_names, documents_as_csv,
+            first_rows,
+        },
     },
     frame::{Frame, MAX_PHOTO_SIDE, PHOTO_SIDE, Turn},
+    images::png_file,
     label::{BYTE_CLASSES, targets::MAX_LABELS},
     limits::{
         MAX_FILE, memory,
-        parallel_pass::{ParallelPass, decoding_threads},
+        threads::{ParallelPass, decoding_threads},
     },
     picture::{
         photo, photo_of_side as decode_jpeg_photo, photo_pair, picture, preview, rescaled,
@@ -86,31 +89,28 @@ pub use crate::{
         tones::{Tones, Window},
     },
     probes::Cues,
-    set::{features::FileHash, manifest, pooled::FeatureRow},
-    source::remark::Remark,
+    set::{features::FeatureRow, manifest},
     source::{
         PRIVATE, UNKNOWN,
-        hints::{Hints, Rules, TextColumns},
+        hints::{Hints, TextColumns},
         kind_of,
+        remark::Remark,
     },
-    split::division::{
-        record::{Overlap, SplitPlan, SplitRecord},
-        seen::SeenSamples,
+    split::{
+        FileHash, Fingerprint,
+        division::{
+            record::{Overlap, SplitPlan, SplitRecord},
+            seen::SeenSamples,
+        },
+        folds::{Fold, Folds, folds},
     },
-    split::folds::{Fold, Folds, folds},
-    split::order::Fingerprint,
     store::{
         journal::Journal,
-        jpeg_photo::encode as encode_jpeg_photo,
-        jpeg_rows::JpegWriter,
+        jpeg_rows::{JpegWriter, encode_jpeg_photo},
         records::{Place, SampleStore, cache_size, disk_room},
-        rows::StoredRows,
+        rows::{ArrivingContent, StoredRows},
         texts::Texts,
         workspace::{FrameForecast, Outlook, Workspace},
     },
     summary::{counted, describe_set, listed_names, rounded},
 };
-#[doc(hidden)]
-pub use split::baseline::Baseline;
-#[doc(hidden)]
-pub use store::arriving::ArrivingContent;

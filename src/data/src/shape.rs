@@ -1,4 +1,4 @@
-//! The dimensions of a data set and of an image.
+//! The dimensions of a data set and of an image, and the kinds of samples.
 
 use std::{fmt, ops::Range};
 
@@ -39,6 +39,17 @@ impl Shape {
     /// Pixels of a row of an image.
     pub fn columns(&self) -> usize {
         self.values() / (self.height * self.channels)
+    }
+
+    /// Its text in the key of a cache, which never changes.
+    #[doc(hidden)]
+    pub fn key(&self) -> String {
+        let Self { height, channels, classes, train, test, .. } = self;
+        format!(
+            "Shape {{ width: {}, height: {height}, channels: {channels}, classes: {classes}, train: {train}, \
+             test: {test} }}",
+            self.values()
+        )
     }
 
     pub(crate) fn dims(&self) -> Dims {
@@ -83,9 +94,9 @@ impl Dims {
             for row in (0..self.channels)
                 .flat_map(|channel| down.clone().map(move |y| channel * self.height + y))
             {
-                sums.iter_mut()
-                    .zip(&pixels[row * self.columns..])
-                    .for_each(|(sum, pixel)| *sum += i32::from(*pixel));
+                for (sum, pixel) in sums.iter_mut().zip(&pixels[row * self.columns..]) {
+                    *sum += i32::from(*pixel);
+                }
             }
             let count = self.channels * down.len();
             cells.extend(
@@ -107,4 +118,18 @@ impl fmt::Display for Dims {
         let kind = if self.channels == 1 { "grey" } else { "RGB" };
         write!(f, "{} x {} {kind}", self.columns, self.height)
     }
+}
+
+/// What the samples of a set are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SampleKind {
+    /// Small images, which a network reads as they are.
+    Pixels,
+    /// Rows of a table, with a byte for each input.
+    Table,
+    /// What a frozen backbone has computed from photos.
+    Features,
+    /// Photos for fine-tuning, which are resized as pretrained networks expect it and stay on disk.
+    Photos,
 }

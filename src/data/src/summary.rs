@@ -4,8 +4,7 @@ use std::fmt::Display;
 
 use crate::{
     column::Column,
-    set::sample_kind::SampleKind,
-    shape::Shape,
+    shape::{SampleKind, Shape},
     text::{shown, thousands},
 };
 
@@ -41,7 +40,7 @@ pub fn rounded(number: f64) -> String {
     }
 }
 
-/// The same for any set. `learnt` names its classes, its labels or its number.
+/// The `found` line of any set. `learnt` names its classes, its labels or its number.
 pub(crate) fn found_line(
     shape: &Shape,
     table: &[Column],
@@ -63,6 +62,7 @@ pub(crate) fn found_line(
         SampleKind::Table if Column::are_detailed(table) => each(table.len(), "input"),
         SampleKind::Table => each(table.len(), "number"),
     });
+
     let form = form.map(|form| form + ", ").unwrap_or_default();
     let samples = match (shape.train, shape.test) {
         (0, test) => format!("{} to test on, none to train on", counted(test as usize, noun)),

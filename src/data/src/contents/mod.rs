@@ -1,24 +1,22 @@
 //! What a file, a folder or an archive holds, as far as names and first bytes tell.
 
-pub(crate) mod endings;
-pub(crate) mod medium;
 pub(crate) mod names;
 
 use std::{collections::BTreeSet, io::Read as _, path::Path};
 
 use crate::{
+    compat::Behaviour,
     file_type::{self, TABLE, ZIP, has_ending, is_tar, unpacked_start},
     formats::{
-        csv::{Sheet, TableFile},
         folder::{embedded::Shards, listing::ListedFile, walk::all_files},
         parquet::{ParquetFile, is_parquet, is_parquet_file},
+        table::{Sheet, TableFile},
         tree::{FileTree, directory::PREVIEW_PHOTOS},
     },
     label::targets::Task,
-    source::hints::Rules,
 };
-use endings::is_photo;
-use medium::Medium;
+use names::Medium;
+use names::is_photo;
 use names::{Confidence, TableName};
 
 /// Bytes that tell whether a file is text.
@@ -46,6 +44,7 @@ pub fn holds_table(path: &Path) -> bool {
     if !path.is_file() || is_photo(path.as_os_str().as_encoded_bytes()) {
         return false;
     }
+
     let table_name = TableName::of(&path.to_string_lossy());
     let start = unpacked_start(path, START);
     form == TABLE
@@ -59,16 +58,23 @@ pub(crate) fn holds_arrays(path: &Path) -> bool {
     if file_type::of_file(path).is != ZIP {
         return false;
     }
-    let is_array = |file: &ListedFile| file.name.ends_with(b".npy") && !file.name.contains(&b'/');
-    has_ending(path, &[".npz"])
-        || matches!(&first_files(path)[..], files @ [_, ..] if files.iter().all(is_array))
+    if has_ending(path, &[".npz"]) {
+        return true;
+    }
+    let files = first_files(path);
+    !files.is_empty()
+        && files.iter().all(|file| file.name.ends_with(b".npy") && !file.name.contains(&b'/'))
 }
 
 /// None unless it is a folder or an archive that can be listed. Its reader then says why.
 fn first_files(path: &Path) -> Vec<ListedFile> {
-    let listed =
-        file_type::has_files(path).then(|| all_files(&FileTree::preview(path)?, Rules::Current));
-    listed.and_then(Result::ok).map(|(files, _)| files).unwrap_or_default()
+    if file_type::has_files(path)
+        && let Ok(tree) = FileTree::preview(path)
+        && let Ok((files, _)) = all_files(&tree, Behaviour::default())
+    {
+        return files;
+    }
+    Vec::new()
 }
 
 fn start_of(path: &Path, file: &ListedFile, count: u64) -> Vec<u8> {
@@ -97,26 +103,29 @@ fn are_documents(path: &Path, files: &[ListedFile]) -> bool {
             .any(|file| file_type::is_plain_text(&start_of(path, file, START)))
 }
 
+fn confidence(file: &ListedFile) -> Option<Confidence> {
+    TableName::of(&file.path()).map(|name| name.confidence)
+}
+
 fn holds_only_tables(path: &Path) -> bool {
     let files = first_files(path);
     let photos = Vec::from_iter(
         files.iter().filter(|file| is_photo(&file.name)).map(|file| file.path().into_owned()),
     );
-    let confidence = |file: &ListedFile| TableName::of(&file.path()).map(|name| name.confidence);
     let mut tables = Vec::from_iter(files.iter().filter(|file| confidence(file).is_some()));
     tables.sort_by_cached_key(|file| confidence(file));
     tables.truncate(MAX_LISTS);
     let has_certain = tables.iter().any(|table| confidence(table) != Some(Confidence::Possible));
-    let has_tables = photos.is_empty() && !tables.is_empty()
-        || has_certain && !are_samples(path, &photos, &tables);
-    !path.is_dir() && files.iter().any(|file| names::workbook(&file.path()).is_some())
-        || (has_tables || are_documents(path, &files)) && Shards::find(path).is_none()
+    let has_tables = (photos.is_empty() && !tables.is_empty())
+        || (has_certain && !are_samples(path, &photos, &tables));
+    (!path.is_dir() && files.iter().any(|file| names::workbook(&file.path()).is_some()))
+        || ((has_tables || are_documents(path, &files)) && Shards::find(path).is_none())
 }
 
 /// Whether the photos beside these tables are what is to be learnt.
 fn are_samples(path: &Path, photos: &[String], tables: &[&ListedFile]) -> bool {
     let folders: BTreeSet<_> = photos.iter().map(|name| Path::new(name).parent()).collect();
-    if photos.len() >= PREVIEW_PHOTOS || photos.len() >= FEW_PHOTOS && folders.len() > 1 {
+    if photos.len() >= PREVIEW_PHOTOS || (photos.len() >= FEW_PHOTOS && folders.len() > 1) {
         return true;
     }
     tables.iter().any(|table| {

@@ -1,7 +1,6 @@
 //! The limits of a data set.
 
 pub mod memory;
-pub(crate) mod parallel_pass;
 pub(crate) mod threads;
 
 use std::io;
@@ -12,7 +11,7 @@ use crate::text::thousands;
 pub(crate) const MAX_SET_SAMPLES: usize = 20_000_000;
 
 /// Bytes of a set's samples. The hashes of their pieces fit a manifest.
-pub(crate) const MAX_SET_BYTES: u64 = 200 << 30;
+const MAX_SET_BYTES: u64 = 200 << 30;
 
 /// Image files of a split.
 pub(crate) const MAX_IMAGES: usize = 2_000_000;
@@ -23,7 +22,7 @@ pub(crate) const MAX_SAMPLES: usize = 1_000_000;
 /// Values of a sample, over all channels: the widest input of a network.
 pub(crate) const MAX_PIXELS: usize = 1 << 16;
 
-/// Bytes of such a split. Two fit a machine with 16 GB.
+/// Bytes of a split of arrays. Two fit a machine with 16 GB.
 pub(crate) const MAX_BYTES: usize = 6 << 30;
 
 /// Pixels of an image before resizing: enough for 64 megapixels.

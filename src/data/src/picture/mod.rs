@@ -6,7 +6,6 @@
 mod bicubic;
 mod container;
 mod exif;
-mod flaw;
 #[cfg(feature = "heic")]
 mod heic;
 pub(crate) mod kept;
@@ -33,9 +32,9 @@ use crate::{
 use container::{JPEG, MAX_SCANS, PNG, Stripped};
 use tones::{Converter, Seen, Tones};
 
-pub use flaw::ImageFlaw;
 pub(crate) use model_input::enlarged;
 pub use model_input::{photo, photo_pair, picture, preview, rescaled, shorter_side};
+pub use raster::ImageFlaw;
 pub(crate) use raster::Target;
 use raster::{Raster, damaged};
 
@@ -133,6 +132,7 @@ impl Decoded {
             };
             (image?, Vec::new())
         };
+
         let orientation = exif::orientation(container::exif(&exif)).map(Orientation::to_exif);
         let original = Original {
             dims: image.dims,
@@ -247,6 +247,7 @@ fn decode_jpeg(bytes: &[u8], target: Target, tones: Tones) -> Result<Raster, Ima
         _ => return Err(ImageFlaw::Colours("in an unknown colour space")),
     };
     let dims = target.check_size(height, columns, channels);
+
     // Only its block means keep a larger photo within the bound on memory.
     let is_too_large = dims.is_err() && target != Target::AsIs && height * columns > 0;
     if (takes_block_means(height.min(columns), target, tones) || is_too_large)
@@ -256,6 +257,7 @@ fn decode_jpeg(bytes: &[u8], target: Target, tones: Tones) -> Result<Raster, Ima
         let [channels, height, columns] = shape;
         return Ok(Raster { dims: Dims { height, columns, channels }, scale: BLOCK_SIDE, pixels });
     }
+
     let dims = target.check(height, columns, channels)?;
     decoder.set_options(options.jpeg_set_out_colorspace(space));
     let mut pixels = vec![0; dims.values()];

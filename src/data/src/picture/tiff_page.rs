@@ -9,8 +9,7 @@ use tiff::{
 };
 
 use super::{
-    flaw::ImageFlaw,
-    raster::{Raster, Target, damaged},
+    raster::{ImageFlaw, Raster, Target, damaged},
     tones::Converter,
 };
 
@@ -33,15 +32,13 @@ pub(super) fn decode(
 }
 
 fn page(bytes: &[u8], target: Target, converter: &mut Converter) -> Result<Raster, ImageFlaw> {
-    let flaw = |error| {
-        if matches!(error, TiffError::UnsupportedError(_)) { UNSUPPORTED } else { damaged(error) }
-    };
     let mut decoder = Decoder::new(Cursor::new(bytes)).map_err(flaw)?;
     let palette = decoder.get_tag_u16_vec(Tag::ColorMap).ok().filter(|palette| palette.len() >= 3);
     let as_grey = palette.as_ref().and_then(|_| without_palette(bytes));
     if let Some(bytes) = &as_grey {
         decoder = Decoder::new(Cursor::new(&bytes[..])).map_err(flaw)?;
     }
+
     let (columns, height) = decoder.dimensions().map_err(flaw)?;
     let colour = decoder.colortype().map_err(flaw)?;
     let samples = usize::from(colour.num_samples());
@@ -50,6 +47,7 @@ fn page(bytes: &[u8], target: Target, converter: &mut Converter) -> Result<Raste
     {
         return Err(UNSUPPORTED);
     }
+
     let dims = target.check(height as usize, columns as usize, if samples < 3 { 1 } else { 3 })?;
     let mut values = DecodingResult::U8(Vec::new());
     let is_planar = decoder.read_image_to_buffer(&mut values).map_err(flaw)?.planes > 1;
@@ -65,7 +63,10 @@ fn page(bytes: &[u8], target: Target, converter: &mut Converter) -> Result<Raste
     if pixels.len() != area * samples {
         return Err(UNSUPPORTED);
     }
-    if let Some(palette) = palette.filter(|_| as_grey.is_some() && samples == 1) {
+    if let Some(palette) = palette
+        && as_grey.is_some()
+        && samples == 1
+    {
         let dims = target.check(dims.height, dims.columns, 3)?;
         let count = palette.len() / 3;
         let colour = |grey: u8| {
@@ -79,6 +80,7 @@ fn page(bytes: &[u8], target: Target, converter: &mut Converter) -> Result<Raste
             pixels: pixels.into_iter().flat_map(colour).collect(),
         });
     }
+
     if is_planar {
         pixels = (0..pixels.len()).map(|at| pixels[at % samples * area + at / samples]).collect();
     }
@@ -94,7 +96,11 @@ fn page(bytes: &[u8], target: Target, converter: &mut Converter) -> Result<Raste
     Ok(Raster { dims, scale: 1, pixels })
 }
 
-/// The same file, declared grey: the decoder refuses palettes, but then gives the indices.
+fn flaw(error: TiffError) -> ImageFlaw {
+    if matches!(error, TiffError::UnsupportedError(_)) { UNSUPPORTED } else { damaged(error) }
+}
+
+/// A copy of the file that is declared grey: the decoder refuses palettes, but then gives the indices.
 fn without_palette(bytes: &[u8]) -> Option<Vec<u8>> {
     let (entry, value) = match bytes.first()? {
         b'I' => ([6, 1, 3, 0, 1, 0, 0, 0, 3, 0], 8),

@@ -6,14 +6,13 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::sample_kind::SampleKind;
 use crate::{
     backbone_id::BackboneId,
     column::Column,
     frame::MAX_PHOTO_SIDE,
     label::targets::{MAX_TARGET_BYTES, Task},
     limits::set_bytes,
-    shape::{Dims, Shape},
+    shape::{Dims, SampleKind, Shape},
 };
 
 /// Bytes of a piece of the content; the last one may be shorter.
@@ -212,7 +211,7 @@ impl Manifest {
             && [1, 3].contains(&read.channels)
             && (1..=read.task.max_outputs()).contains(&read.classes)
             && (read.task.is_classification()
-                || !read.names.is_empty() && read.labels_len() <= MAX_TARGET_BYTES)
+                || (!read.names.is_empty() && read.labels_len() <= MAX_TARGET_BYTES))
             && (read.names.is_empty() || read.names.len() == read.classes)
             && read.train > 0
             && read.stored_side.is_none_or(|side| read.photos && (1..read.height).contains(&side))
@@ -264,8 +263,7 @@ impl Manifest {
 
     /// The hash of each piece, in order.
     pub fn hashes(&self) -> impl Iterator<Item = PieceHash> {
-        let hash = |text: &String| blake3::Hash::from_hex(text).ok().map(PieceHash::from);
-        self.pieces.iter().filter_map(hash)
+        self.pieces.iter().filter_map(|text| blake3::Hash::from_hex(text).ok().map(PieceHash::from))
     }
 
     /// Bytes of piece `number`.

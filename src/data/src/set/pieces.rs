@@ -16,10 +16,9 @@ use crate::{
     },
     limits::{memory, threads},
     store::{
-        arriving::{ArrivingContent, ArrivingRows},
         jpeg_rows::{JpegRows, bounds},
         records::{Place, SampleStore},
-        rows::StoredRows,
+        rows::{ArrivingContent, ArrivingRows, StoredRows},
     },
 };
 
@@ -66,10 +65,11 @@ impl Header {
 fn take_part(range: &mut Range<u64>, len: u64) -> Option<Range<u64>> {
     let Range { start, end } = *range;
     *range = start.saturating_sub(len)..end.saturating_sub(len);
-    Some(start..end.min(len)).filter(|part| !part.is_empty())
+    let part = start..end.min(len);
+    (!part.is_empty()).then_some(part)
 }
 
-/// Appends that for a part with `count` items of `width` bytes.
+/// Appends what lies of `range` in a part with `count` items of `width` bytes.
 fn read_part(
     range: &mut Range<u64>,
     count: usize,
@@ -92,6 +92,7 @@ pub(super) fn read(splits: &[Split; 2], manifest: &Manifest, mut range: Range<u6
         let labels = |samples| split.label_bytes_of(samples, classes);
         read_part(&mut range, split.count(), manifest.label_width(), labels, &mut bytes);
     }
+
     if let [Some(train), Some(test)] = splits.each_ref().map(Split::as_jpeg) {
         for (split, files) in splits.iter().zip([train, test]) {
             let lens = |samples: Range<usize>| {
@@ -106,6 +107,7 @@ pub(super) fn read(splits: &[Split; 2], manifest: &Manifest, mut range: Range<u6
         }
         return bytes;
     }
+
     for split in splits {
         let split = split.as_stored(manifest.stored_side());
         read_part(
@@ -140,6 +142,7 @@ pub(super) fn verified(manifest: &Manifest, store: SampleStore) -> io::Result<Op
     let target_bytes =
         if manifest.task().is_classification() { 0 } else { 3 * manifest.labels_len() };
     memory::require((count * 3 * size_of::<Place>()) as u64 + target_bytes)?;
+
     let mut header = None;
     let mut places = Vec::with_capacity(count);
     let mut offset = store.start() + header_len as u64;
@@ -169,10 +172,12 @@ pub(super) fn verified(manifest: &Manifest, store: SampleStore) -> io::Result<Op
         }
         unplaced.drain(..unplaced.len() - rest.len());
     }
-    let Some(Header { labels, targets, width, .. }) = header.filter(|_| places.len() == count)
-    else {
+
+    let Some(Header { labels, targets, width, .. }) = header else { return Ok(None) };
+    if places.len() != count {
         return Ok(None);
-    };
+    }
+
     let rows = StoredRows::from_places(Arc::new(store), places, width);
     let all = match manifest.jpeg_bytes() {
         Some(_) => Split::jpeg(JpegRows::stored(rows, shape.height), labels),

@@ -20,12 +20,11 @@ use crate::{
     },
     limits::memory,
     picture::rescaled,
-    split::order::Sample,
+    split::Sample,
     store::{
-        arriving::ArrivingRows,
         jpeg_rows::JpegRows,
         records::cache_size,
-        rows::{LostSampleError, StoredRows},
+        rows::{ArrivingRows, LostSampleError, StoredRows},
     },
 };
 
@@ -68,7 +67,7 @@ impl Split {
         Self { labels, byte_labels: OnceLock::new(), targets: None, rows: rows.into() }
     }
 
-    /// The same samples with numbers or sets of labels, if there are any.
+    /// Gives the samples numbers or sets of labels, if there are any.
     pub(crate) fn with_targets(self, targets: Option<Targets>) -> Self {
         Self { targets: targets.map(Arc::new), ..self }
     }
@@ -113,7 +112,7 @@ impl Split {
         if let Rows::Jpeg { rows, .. } = &*self.rows { Some(rows) } else { None }
     }
 
-    /// The same photos at this side.
+    /// Makes the photos have this side when they are read.
     pub(super) fn enlarged(self, side: usize) -> Self {
         let from = Frame::whole((self.width() / 3).isqrt());
         let labels = self.labels.clone();
@@ -214,10 +213,13 @@ impl Split {
             }
             Rows::Stored(_) | Rows::Loaded(_) | Rows::Generated { .. } => {}
         }
+
         let all = self.images(1);
         let samples = samples.into_iter();
         let mut pixels = Vec::with_capacity(samples.len() * all.width);
-        samples.for_each(|sample| pixels.extend_from_slice(all.row(sample)));
+        for sample in samples {
+            pixels.extend_from_slice(all.row(sample));
+        }
         Images { width: all.width, pixels }
     }
 
@@ -230,7 +232,7 @@ impl Split {
         if let Rows::Stored(rows) = &*self.rows { Some(rows) } else { None }
     }
 
-    /// The same samples, ready for one pass in their order.
+    /// A copy that is ready for one pass in their order.
     pub(super) fn for_pass(&self) -> Self {
         // For shorter samples, a read of their own costs more than their bytes.
         const SHORT: usize = 512;

@@ -4,10 +4,12 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use super::choices::{DateOrder, GroupBy, LabelSource, SplitRule};
 use crate::{
+    compat::{Behaviour, Rules},
     conventions::Details,
+    key::option_key,
     label::targets::Task,
     picture::tones::Tones,
-    split::{division::record::SplitPlan, order::Fingerprint},
+    split::{Fingerprint, division::record::SplitPlan},
 };
 
 /// Resolves ambiguities in files as an earlier training did. Empty for a new run.
@@ -64,34 +66,12 @@ pub enum TextColumns {
     /// None: they are categories, or are left out.
     #[default]
     None,
-    /// Those that look like it.
+    /// The columns that look like text.
     Detected,
-    /// The same for a user who has asked for text, so also sentences that recur.
+    /// The user has asked for text, so columns of recurring sentences count too.
     Required,
-    /// Exactly these.
+    /// The columns with these names.
     Named(Vec<String>),
-}
-
-/// How files become samples. Runs of earlier versions need their own rules to find their sets again.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Rules {
-    /// Those of version 0.1.0: no groups, `val/`, TIFF and PNM, and no rows labelled `None` or `NA`.
-    V01,
-    /// Those of version 0.2.0.
-    V02,
-    /// Those of version 0.3.0.
-    V03,
-    /// Those of versions 0.4.0 to 0.6.0, which also repaired valid tables, and left out HEIC.
-    V06,
-    /// Those of this version.
-    #[default]
-    Current,
-}
-
-impl Rules {
-    pub(crate) fn take_heic(self) -> bool {
-        cfg!(feature = "heic") && self == Self::Current
-    }
 }
 
 impl Details {
@@ -123,7 +103,7 @@ impl Hints {
         }
     }
 
-    /// Their part of the key of a cached set of images. With the ranked rule, it is that of version 0.5.0.
+    /// The hints' part of the key of a cached set of images. With the ranked rule, it is that of version 0.5.0.
     /// The rest of the split is in the stamp, so that each continued run replaces the set of the one before.
     pub fn cache_key(&self) -> String {
         let Self {
@@ -149,15 +129,21 @@ impl Hints {
             fast_decode: _,
             text: _,
         } = self;
+
+        let tones = option_key(tones.as_ref().map(Tones::key));
+        let rules = rules.key();
+        let labels = option_key(labels.map(LabelSource::key));
+        let group_by = option_key(group_by.as_ref().map(GroupBy::key));
+        let date_order = option_key(date_order.map(DateOrder::key));
         let rule = if split.rule == SplitRule::Stable { " stable" } else { "" };
         let task = match self.named_task() {
             None | Some(Task::Classification) => String::new(),
             Some(task) => format!(" {} {label_columns:?} {label_separator:?}", task.name()),
         };
         format!(
-            "Hints {{ label: {label:?}, classes: {classes:?}, tones: {tones:?}, rules: {rules:?}, \
-             ignored: {ignored:?}, is_detailed: {is_detailed}, are_classes: {are_classes}, labels: {labels:?}, \
-             group_by: {group_by:?}, seen: {seen:?}, date_order: {date_order:?}, \
+            "Hints {{ label: {label:?}, classes: {classes:?}, tones: {tones}, rules: {rules}, \
+             ignored: {ignored:?}, is_detailed: {is_detailed}, are_classes: {are_classes}, labels: {labels}, \
+             group_by: {group_by}, seen: {seen:?}, date_order: {date_order}, \
              unordered_dates: {unordered_dates:?}, percentages: {percentages:?} }}{rule}{task}"
         )
     }
@@ -174,12 +160,14 @@ impl Hints {
 
     /// Whether the user has said that the labels are classes. The task of a model says nothing beyond its classes.
     pub(crate) fn insists_on_classes(&self) -> bool {
-        self.are_classes || self.task == Some(Task::Classification) && self.classes.is_empty()
+        self.are_classes || (self.task == Some(Task::Classification) && self.classes.is_empty())
     }
 
     /// Whether a column that is refused as a quantity is learnt as a number instead.
     pub(crate) fn may_choose_regression(&self) -> bool {
-        self.is_current() && self.named_task().is_none() && self.refuses_quantities()
+        self.behaviour().chooses_regression
+            && self.named_task().is_none()
+            && self.refuses_quantities()
     }
 
     pub(crate) fn with_task(&self, task: Task) -> Self {
@@ -191,26 +179,23 @@ impl Hints {
         if self.expects_classes() { "accuracy" } else { "score" }
     }
 
-    pub(crate) fn is_legacy(&self) -> bool {
-        self.rules == Rules::V01
+    pub(crate) fn behaviour(&self) -> &'static Behaviour {
+        self.rules.behaviour()
     }
 
-    pub(crate) fn is_since_v04(&self) -> bool {
-        self.rules > Rules::V03
+    /// Whether groups are held out by their own hashes, rather than by rank.
+    pub(crate) fn splits_stably(&self) -> bool {
+        self.behaviour().has_stable_split && self.split.rule == SplitRule::Stable
     }
 
-    pub(crate) fn is_current(&self) -> bool {
-        self.rules == Rules::Current
-    }
-
-    /// Whether rows may get another order than in version 0.6.0. Runs with the ranked split keep their ids.
+    /// Whether numbers order the rows by value. Runs with the ranked split keep their order, and so their ids.
     pub(crate) fn may_reorder(&self) -> bool {
-        self.is_current() && self.split.rule == SplitRule::Stable
+        self.behaviour().orders_rows_by_value && self.split.rule == SplitRule::Stable
     }
 
     /// Whether labels that look like a quantity are refused. A model's classes settle the question.
     pub(crate) fn refuses_quantities(&self) -> bool {
-        self.is_since_v04()
+        self.behaviour().refuses_quantities
             && self.expects_classes()
             && !self.insists_on_classes()
             && self.classes.is_empty()

@@ -1,7 +1,6 @@
 //! Where a data set comes from, and the table of file formats.
 
 pub(crate) mod choices;
-mod detect;
 pub(crate) mod hints;
 mod parse;
 pub(crate) mod reading;
@@ -111,7 +110,7 @@ impl Source {
         all
     };
 
-    /// The same source with an absolute path; `None` if it has no files.
+    /// This source with an absolute path; `None` if it has no files.
     #[doc(hidden)]
     pub fn anywhere(mut self) -> Option<Self> {
         let path = match &mut self {
@@ -122,6 +121,21 @@ impl Source {
         };
         *path = std::path::absolute(&path).ok()?;
         Some(self)
+    }
+
+    /// Its text in the key of a cache, which never changes.
+    #[doc(hidden)]
+    pub fn key(&self) -> String {
+        match self {
+            Self::Digits { train, test, seed } => {
+                format!("Digits {{ train: {train}, test: {test}, seed: {seed} }}")
+            }
+            Self::Mnist { dir } => format!("Mnist {{ dir: {dir:?} }}"),
+            Self::Cifar10 { dir } => format!("Cifar10 {{ dir: {dir:?} }}"),
+            Self::Folder { path } => format!("Folder {{ path: {path:?} }}"),
+            Self::Npz { file } => format!("Npz {{ file: {file:?} }}"),
+            Self::Csv { path, label } => format!("Csv {{ path: {path:?}, label: {label:?} }}"),
+        }
     }
 }
 

@@ -2,17 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use super::{neighbours::join_near, order::Sample, thumbnail::Thumbnail, union_find::UnionFind};
+use super::{
+    Sample,
+    thumbnail::{Thumbnail, join_near},
+    union_find::UnionFind,
+};
 use crate::text::{has_word, words};
 
 /// Near copies are this many times nearer to each other than the images of their class usually are.
 const NEARER: u64 = 10;
 
-/// The same factor for neighbours by name, and how far apart they may be.
+/// How many times nearer neighbours by name must be, and how far apart they may be.
 const NEARER_IN_SERIES: u64 = 3;
 const SERIES_REACH: usize = 4;
 
-/// The same factor for features, which keep a view's likeness when the camera moves.
+/// How many times nearer features must be. They keep a view's likeness when the camera moves.
 const NEARER_IN_FEATURES: u64 = 4;
 
 /// In a large class, chains of similar images may connect nearly all. Then only nearer ones are copies.
@@ -58,7 +62,7 @@ pub(super) struct Copies {
     pub(super) roots: Vec<usize>,
     /// Whether related images stay apart, because the class would keep too few groups.
     pub(super) is_incomplete: bool,
-    /// Whether those are frames of a series, as their names say.
+    /// Whether the images that stay apart are frames of a series, as their names say.
     pub(super) divides_series: bool,
 }
 
@@ -79,13 +83,15 @@ impl Class<'_> {
             }),
             Search::Following(reach) => try_join(&mut sets, needs, |sets| {
                 for (at, one) in thumbnails.iter().enumerate() {
-                    let others = (at + 1..images.len()).take(reach);
-                    others
-                        .filter(|other| one.distance(&thumbnails[*other]) < near)
-                        .for_each(|other| sets.join(at, other));
+                    for other in (at + 1..images.len()).take(reach) {
+                        if one.distance(&thumbnails[other]) < near {
+                            sets.join(at, other);
+                        }
+                    }
                 }
             }),
         };
+
         // A handheld camera moves, but most frames still resemble the previous one.
         let resembles = |(at, back): &(usize, usize)| {
             thumbnails[*at].distance(&thumbnails[at - back]) < median / NEARER_IN_SERIES
@@ -93,7 +99,9 @@ impl Class<'_> {
         let pairs = |back| (back..images.len()).map(move |at| (at, back)).filter(resembles);
         let in_order = pairs(1).count() * 2 <= images.len()
             || try_join(&mut sets, needs, |sets| {
-                (1..=SERIES_REACH).flat_map(pairs).for_each(|(at, back)| sets.join(at, at - back))
+                for (at, back) in (1..=SERIES_REACH).flat_map(pairs) {
+                    sets.join(at, at - back);
+                }
             });
         let frames: Vec<_> = names.iter().filter(|name| is_frame(name)).collect();
         let series: BTreeSet<_> = frames.iter().map(|name| origin(name)).collect();
@@ -141,13 +149,14 @@ fn origin(name: &[u8]) -> String {
     let stem = name.rsplit_once('.').map_or(&*name, |(stem, _)| stem);
     let words: Vec<&str> =
         stem.split(['/', '_', '-', '.', ' ']).filter(|word| !word.is_empty()).collect();
-    let is_marker = |word: &&str| {
-        has_word(MARKERS, word.trim_end_matches(|letter: char| letter.is_ascii_digit()))
-    };
     let before = &words[..words.iter().rposition(is_marker).unwrap_or(words.len())];
     let end =
         before.iter().rposition(|word| !is_marker(word)).map_or(before.len(), |last| last + 1);
     if end == 0 { words.join("_") } else { words[..end].join("_") }
+}
+
+fn is_marker(word: &&str) -> bool {
+    has_word(MARKERS, word.trim_end_matches(|letter: char| letter.is_ascii_digit()))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::{
 };
 
 use super::{
-    order::Sample,
+    Sample,
     thumbnail::{Thumbnail, UNRELATED},
 };
 use crate::{
@@ -45,41 +45,46 @@ pub(crate) fn row_leak_warning(
     hints: &Hints,
 ) -> Option<Remark> {
     let train = &splits[0];
-    let ends = Column::grouped(inputs).scan(0, |end, column| {
-        *end += column.len();
-        Some((*end - column.len()..*end, column[0].text.is_none()))
-    });
-    // The mean of ramps is a number's rank.
-    let level = |row: &[u8], column: &Range<usize>| {
-        (row[column.clone()].iter().map(|byte| usize::from(*byte)).sum::<usize>() / column.len())
-            as u8
-    };
-    let is_measured = |(column, is_numeric): &(Range<usize>, bool)| {
-        let mut values = BTreeSet::new();
-        let is_varied = |row| {
-            values.insert(level(train.read([row]).row(0), column)) && values.len() >= MIN_VALUES
-        };
-        *is_numeric && (0..train.count().min(MAX_ROWS)).any(is_varied)
-    };
-    let measured: Vec<Range<usize>> = ends.filter(is_measured).map(|(column, _)| column).collect();
+    let mut measured = Vec::new();
+    let mut end = 0;
+    for column in Column::grouped(inputs) {
+        let bytes = end..end + column.len();
+        end = bytes.end;
+        if column[0].text.is_none() && is_varied(train, &bytes) {
+            measured.push(bytes);
+        }
+    }
+
     if measured.len() < 2 {
         return None;
     }
-    let features =
-        |row: &[u8]| measured.iter().map(|column| level(row, column)).collect::<Vec<u8>>();
     // Values are rounded, so equal ones may be a step apart.
     let distance = |a: &Vec<u8>, b: &Vec<u8>| {
         a.iter().zip(b).map(|(a, b)| 1 + u64::from(a.abs_diff(*b)).pow(2)).sum()
     };
+
     // With few inputs, wide gaps come by chance.
     let factor = 3 + 16 / measured.len() as u64;
-    let examined = Examined::of(splits, features)?;
-    let copied = Some(examined.percent(distance, |sorted| has_gap(sorted, factor)))
-        .filter(|percent| *percent >= 40);
+    let examined = Examined::of(splits, |row| {
+        measured.iter().map(|column| level(row, column)).collect::<Vec<u8>>()
+    })?;
+    let copied = examined.percent(distance, |sorted| has_gap(sorted, factor));
+    let percent = if copied >= 40 { copied } else { examined.percent_in_islands(distance)? };
     let advice = "name related rows in a column `group`, or give train.csv and test.csv";
-    copied.or_else(|| examined.percent_in_islands(distance)).map(|percent| {
-        warning(percent, "rows", advice, "Name related rows in a column `group`", hints)
+    Some(warning(percent, "rows", advice, "Name related rows in a column `group`", hints))
+}
+
+/// Whether a column has enough different values to be a measurement.
+fn is_varied(train: &Split, column: &Range<usize>) -> bool {
+    let mut values = BTreeSet::new();
+    (0..train.count().min(MAX_ROWS)).any(|row| {
+        values.insert(level(train.read([row]).row(0), column)) && values.len() >= MIN_VALUES
     })
+}
+
+/// The mean of a column's inputs. For ramps, that is the rank of its number.
+fn level(row: &[u8], column: &Range<usize>) -> u8 {
+    (row[column.clone()].iter().map(|byte| usize::from(*byte)).sum::<usize>() / column.len()) as u8
 }
 
 /// Compares some test images with all training images of their classes. `thumbnail` gives that of a row.
@@ -88,15 +93,16 @@ pub(crate) fn image_leak_warning(
     thumbnail: &dyn Fn(usize) -> Thumbnail,
     hints: &Hints,
 ) -> Option<Remark> {
-    let is_copied = |sorted: &[u64]| {
-        sorted.first().is_some_and(|nearest| *nearest < UNRELATED / 50) || has_gap(sorted, 2)
-    };
-    let test =
-        Some(&test[..test.len().min(MAX_EXAMINED)]).filter(|test| test.len() >= MIN_EXAMINED)?;
+    if test.len() < MIN_EXAMINED {
+        return None;
+    }
+    let test = &test[..test.len().min(MAX_EXAMINED)];
+
     let mut examined = BTreeMap::<Label, Vec<(Thumbnail, Vec<u64>)>>::new();
     for sample in test {
         examined.entry(sample.label).or_default().push((thumbnail(sample.row), Vec::new()));
     }
+
     for sample in train {
         let Some(class) = examined.get_mut(&sample.label) else { continue };
         let trained = thumbnail(sample.row);
@@ -107,12 +113,18 @@ pub(crate) fn image_leak_warning(
             }
         }
     }
+
     let nearest = examined.into_values().flatten().map(|(_, distances)| smallest(distances));
     let percent = 100 * nearest.filter(|sorted| is_copied(sorted)).count() / test.len();
     let folder = if hints.expects_classes() { "test/CLASS" } else { "test/" };
     let advice = format!("put photos of other scenes into {folder}");
     (percent >= 30)
         .then(|| warning(percent, "images", &advice, "Add photos of other scenes", hints))
+}
+
+/// Whether an image with these sorted distances to its class has a near copy.
+fn is_copied(sorted: &[u64]) -> bool {
+    sorted.first().is_some_and(|nearest| *nearest < UNRELATED / 50) || has_gap(sorted, 2)
 }
 
 fn warning(percent: usize, noun: &str, advice: &str, plain_advice: &str, hints: &Hints) -> Remark {
@@ -142,8 +154,8 @@ impl<T> Examined<T> {
             labels.map(|(row, label)| (*label, features(split.read([row]).row(0)))).collect()
         };
         let most = MAX_ROWS.min(MAX_COMPARED / train.width().max(256));
-        Some(Self { train: first(train, most), test: first(test, MAX_EXAMINED) })
-            .filter(|examined| examined.test.len() >= MIN_EXAMINED)
+        let examined = Self { train: first(train, most), test: first(test, MAX_EXAMINED) };
+        (examined.test.len() >= MIN_EXAMINED).then_some(examined)
     }
 
     /// The share of the test samples that `is_copied` accepts, given the sorted distances to their class.
@@ -185,6 +197,7 @@ impl<T> Examined<T> {
             chance += size as f64 / self.train.len() as f64;
             count += 1.0;
         }
+
         let are_islands = count >= 3.0 * MIN_EXAMINED as f64
             && near - chance > 0.55 * (count - chance)
             && far - chance < 0.4 * (near - chance);

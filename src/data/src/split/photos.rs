@@ -3,25 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
+    Sample,
     copies::{Class, Needs, Search},
     division::{
         Splitter,
-        identity::{Identities, Identity, Scheme},
-        seen::Capacity,
+        seen::{Capacity, Identities, Identity, Scheme},
     },
-    order::{Sample, fingerprint},
+    fingerprint,
     subjects::{self, ListColumn},
     thumbnail::Thumbnail,
     union_find::UnionFind,
 };
 use crate::{
-    set::features::FileHash,
-    source::{
-        choices::{GroupBy, SplitRule},
-        hints::Hints,
-        reading::Reading,
-        remark::Remark,
-    },
+    source::{choices::GroupBy, hints::Hints, reading::Reading, remark::Remark},
+    split::FileHash,
     summary::{counted, listed_names},
 };
 
@@ -48,7 +43,7 @@ pub(crate) struct Photos<'a> {
 /// A group id for each row.
 pub(crate) struct Groups {
     pub(crate) for_split: Vec<usize>,
-    /// The same or larger groups: a class needs fewer of them for this.
+    /// Groups at least as large as those for the split, because folds need fewer of them.
     pub(crate) for_folds: Vec<usize>,
     /// What a held-out test split keeps together, and what it cannot.
     pub(crate) remarks: Vec<Remark>,
@@ -86,15 +81,18 @@ impl Photos<'_> {
         } else {
             remarks = self.join_copies(hints, &mut for_split, &mut for_folds);
         }
+
         let found = subjects::find(self.samples, self.names, self.columns, hints)?;
-        if let Some(subjects) = found.as_ref().filter(|subjects| subjects.are_used) {
+        let used = found.as_ref().filter(|subjects| subjects.are_used);
+        if let Some(subjects) = used {
             for_split.join_equal(subjects.keys.iter().map(Option::as_ref));
             for_folds.join_equal(subjects.keys.iter().map(Option::as_ref));
         }
+
         remarks.extend(found.as_ref().map(|subjects| subjects.remark(hints)));
         let for_split = for_split.roots();
         Ok(Groups {
-            identities: self.identities(&for_split, found.as_ref().filter(|found| found.are_used)),
+            identities: self.identities(&for_split, used),
             capacity: Capacity::beside(self.classes, Capacity::PHOTO_BYTES),
             for_split,
             for_folds: for_folds.roots(),
@@ -117,6 +115,7 @@ impl Photos<'_> {
             let name = self.names[row];
             (subject(row).is_none(), subject(row), name.len(), name, by_row[row].position)
         });
+
         let mut positions = BTreeMap::new();
         for row in rows {
             by_row[row].group = *positions.entry(groups[row]).or_insert(by_row[row].position);
@@ -128,7 +127,7 @@ impl Photos<'_> {
 
     fn search(&self, class_size: usize, hints: &Hints) -> Search {
         let reach = 2 * self.max_pairs / self.samples.len();
-        if hints.split.rule == SplitRule::Ranked || !hints.is_since_v04() {
+        if !hints.splits_stably() {
             Search::Following(reach)
         } else if class_size <= reach.max(SMALL_CLASS) {
             Search::Following(class_size)
@@ -149,6 +148,7 @@ impl Photos<'_> {
             let name = self.names[image.row];
             (stratum(image), name.len(), name, image.key)
         });
+
         let mut related = 0;
         let mut with_few_series = Vec::new();
         let mut with_one_series = Vec::new();
@@ -173,21 +173,28 @@ impl Photos<'_> {
                 .filter(|(image, root)| image.key != images[**root].key);
             let mixed: BTreeSet<usize> = unequal.map(|(_, root)| *root).collect();
             related += small.roots.iter().filter(|root| mixed.contains(root)).count();
-            let class = self.classes.get(usize::from(images[0].label));
-            let name = class.filter(|_| hints.expects_classes()).cloned().unwrap_or_default();
+            let name = match self.classes.get(usize::from(images[0].label)) {
+                Some(name) if hints.expects_classes() => name.clone(),
+                _ => String::new(),
+            };
             if large.divides_series {
                 with_one_series.push(name);
             } else if small.divides_series {
                 with_few_series.push(name);
             }
         }
-        let listed = |classes: &[String]| (!classes.is_empty()).then(|| listed_names(classes));
-        let remarks = [
-            (related > 0).then_some(Remark::Related(related)),
-            listed(&with_one_series).map(Remark::OneSeries),
-            listed(&with_few_series).map(Remark::FewSeries),
-        ];
-        remarks.into_iter().flatten().collect()
+
+        let mut remarks = Vec::new();
+        if related > 0 {
+            remarks.push(Remark::Related(related));
+        }
+        if !with_one_series.is_empty() {
+            remarks.push(Remark::OneSeries(listed_names(&with_one_series)));
+        }
+        if !with_few_series.is_empty() {
+            remarks.push(Remark::FewSeries(listed_names(&with_few_series)));
+        }
+        remarks
     }
 }
 
@@ -204,9 +211,10 @@ pub(crate) fn in_two_classes(
     let pairs = copies.map(|rows| (rows[0], rows[rows.len() - 1]));
     let pairs: Vec<_> = pairs.filter(|(one, other)| class(*one) != class(*other)).collect();
     let (one, other) = pairs.iter().min()?;
-    let (flaw, advice) = match hints.expects_classes() {
-        true => ("in two classes or more", "keep each in one class"),
-        false => ("with different targets", "keep one of each"),
+    let (flaw, advice) = if hints.expects_classes() {
+        ("in two classes or more", "keep each in one class")
+    } else {
+        ("with different targets", "keep one of each")
     };
     Some(format!(
         "{} {flaw}: {} is identical to {} ({advice})",

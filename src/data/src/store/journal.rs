@@ -56,7 +56,7 @@ fn parse(line: &[u8]) -> Option<(Key, &[u8])> {
 }
 
 impl Journal {
-    /// One that ends with this value.
+    /// A journal that leaves no files behind.
     pub fn temporary(folder: &Path) -> Self {
         Self {
             records: SampleStore::temporary(folder).into(),
@@ -80,6 +80,7 @@ impl Journal {
             lines.extend(parse(&line).map(|(key, _)| (key, Place::of(offset, &line))));
             offset += line.len() as u64;
         }
+
         Ok(Self {
             records: SampleStore::from_file(records, folder).into(),
             index: SampleStore::from_file(index, folder),

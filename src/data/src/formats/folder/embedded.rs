@@ -10,29 +10,22 @@ use std::{
 
 use super::{listing::OnListed, walk::all_files};
 use crate::{
-    contents::{
-        endings::{ending, is_photo},
-        medium::Medium,
-        names::missing_shards,
-    },
+    compat::Behaviour,
+    contents::names::{Medium, ending, is_photo, missing_shards},
     error::{DataError, start_of, unreadable},
     formats::{
-        csv::Spreadsheet,
         parquet::{ParquetFile, is_parquet_file, refusal},
+        spreadsheet::Spreadsheet,
         tree::{
             FileTree, OnFile,
-            archive::Archive,
-            archive_index::{Index, Node},
+            archive::{Archive, Index, Node},
             directory::PREVIEW_PHOTOS,
         },
     },
     label::{splits::Split, targets::Task},
     limits::{MAX_FILE, MAX_IMAGES, exceeded, max_unpacked, memory},
     picture::ImageFlaw,
-    source::{
-        hints::{Hints, Rules},
-        remark::Remark,
-    },
+    source::{hints::Hints, remark::Remark},
     summary::{counted, listed_names},
     text::{path_from_bytes, shown_path, thousands},
 };
@@ -62,6 +55,10 @@ fn open(file: &Path) -> Result<ParquetFile, DataError> {
     ParquetFile::open(file).map_err(refusal(file))
 }
 
+fn has_parquet_ending(name: &[u8]) -> bool {
+    ending(name, &["parquet"]).is_some()
+}
+
 fn photo(bytes: Option<&[u8]>) -> Result<&[u8], ImageFlaw> {
     match bytes {
         None => Err(ImageFlaw::Damaged("its row has no photo".to_owned())),
@@ -75,24 +72,30 @@ impl Shards {
     pub(crate) fn find(path: &Path) -> Option<Self> {
         let mut all = Self { root: path.to_owned(), files: Vec::new(), unused: Vec::new() };
         if !path.is_dir() {
-            all.files.push(is_parquet_file(path).then(|| path.to_owned())?);
-            return Some(all)
-                .filter(|_| !open(path).is_ok_and(|file| file.photo_column().is_none()));
+            if !is_parquet_file(path) || open(path).is_ok_and(|file| file.photo_column().is_none())
+            {
+                return None;
+            }
+            all.files.push(path.to_owned());
+            return Some(all);
         }
-        let is_parquet = |name: &[u8]| ending(name, &["parquet"]).is_some();
-        let (first, _) = all_files(&FileTree::preview(path).ok()?, Rules::Current).ok()?;
+
+        let (first, _) = all_files(&FileTree::preview(path).ok()?, Behaviour::default()).ok()?;
         if first.iter().filter(|file| is_photo(&file.name)).count() >= PREVIEW_PHOTOS
-            || !first.iter().any(|file| is_parquet(&file.name))
+            || !first.iter().any(|file| has_parquet_ending(&file.name))
         {
             return None;
         }
+
         let tree = FileTree::open(path, Medium::AllFiles, &Default::default()).ok()?;
-        let (files, _) = all_files(&tree, Rules::Current).ok()?;
+        let (files, _) = all_files(&tree, Behaviour::default()).ok()?;
         let mut has_photos = false;
         for file in files {
             let whole = path.join(path_from_bytes(&file.name));
             // A damaged shard stays, so that reading it names the damage.
-            match is_parquet(&file.name).then(|| open(&whole).map(|file| file.photo_column())) {
+            match has_parquet_ending(&file.name)
+                .then(|| open(&whole).map(|file| file.photo_column()))
+            {
                 None | Some(Ok(None)) => all.unused.push(file.path().into_owned()),
                 Some(column) => {
                     has_photos |= column.is_ok();
@@ -205,6 +208,7 @@ impl Shards {
                 count += 1;
             }
         }
+
         for (split, position) in lists.keys().zip(FIRST_LIST..) {
             _ = index.add(format!("{split}/columns.csv").as_bytes(), Node::File(position));
         }
@@ -263,21 +267,24 @@ impl List {
                 shown_path(&self.first)
             )));
         }
+
         if others + parquet.rows() > MAX_IMAGES {
             return Err(exceeded(format!(
                 "the set has more than {} photos; use fewer shards",
                 thousands(MAX_IMAGES as u64)
             )));
         }
+
         memory::require(parquet.rows() as u64 * ENTRY_BYTES)?;
         let mut names = Vec::new();
         parquet.each_row(&mut |_| true, &mut |_, cells| {
             self.rows += 1;
             let name = format!("row{:07}", self.rows);
             let cells = Vec::from_iter(cells.iter().enumerate().map(|(column, cell)| {
-                match Some(column) == parquet.photo_column() {
-                    true => name.clone(),
-                    false => cell.chars().take(max_cell).collect(),
+                if Some(column) == parquet.photo_column() {
+                    name.clone()
+                } else {
+                    cell.chars().take(max_cell).collect()
                 }
             }));
             self.bytes += cells.iter().map(|cell| cell.len() + 1).sum::<usize>();
@@ -285,6 +292,7 @@ impl List {
             names.push(name);
             self.bytes <= MAX_LIST_BYTES
         })?;
+
         if self.bytes > MAX_LIST_BYTES {
             return Err(exceeded(format!(
                 "the columns beside the photos have more than {} MiB; keep only the labels",

@@ -4,7 +4,6 @@
 mod decode;
 pub(crate) mod embedded;
 pub(crate) mod file_names;
-mod image_list;
 mod labels;
 mod layout;
 pub(crate) mod listing;
@@ -16,31 +15,35 @@ use std::{
     time::UNIX_EPOCH,
 };
 
+use super::{
+    parquet::{ParquetFile, is_parquet_file},
+    tree::{Address, FileTree},
+};
 use crate::{
-    contents::medium::Medium,
+    compat::Behaviour,
+    contents::names::Medium,
     error::DataError,
     file_type,
-    formats::{
-        parquet::is_parquet_file,
-        tree::{Address, FileTree},
-    },
+    key::list_key,
     picture::ImageFlaw,
     set::Data,
     source::{
-        hints::{Hints, Rules},
+        hints::Hints,
         reading::{Reading, Watch},
         remark::Remark,
     },
+    split::subjects::ListColumn,
     store::workspace::Workspace,
     text::path_from_bytes,
 };
+use embedded::Shards;
+use listing::{Inventory, ListedFile, OnImage, OnListed};
+
 pub use decode::{files::file_state, holds_any_file};
-pub use image_list::ImageList;
 pub(crate) use labels::inventory;
-use listing::OnImage;
 
 fn open_tree(path: &Path, hints: &Hints) -> Result<FileTree, DataError> {
-    match embedded::Shards::find(path) {
+    match Shards::find(path) {
         Some(shards) => shards.into_tree(hints),
         None => FileTree::open(path, Medium::Images, hints),
     }
@@ -99,9 +102,10 @@ pub fn visit_images(
         let remarks = Vec::from_iter(found.all_remarks().iter().map(Remark::to_string));
         (found.classes, found.splits, remarks)
     } else {
-        let (images, left) = walk::all_files(tree, Rules::Current)?;
+        let (images, left) = walk::all_files(tree, Behaviour::default())?;
         (Vec::new(), [images, Vec::new()], left.remark().into_iter().collect())
     };
+
     let images: Vec<_> = train.iter().chain(&test).collect();
     if images.len() > most {
         let is = "too large for a project";
@@ -111,6 +115,7 @@ pub fn visit_images(
             form: file_type::Form { is, way },
         });
     }
+
     let locations: Vec<_> = images.iter().map(|image| &image.location).collect();
     tree.read(&locations, &mut |at, bytes| {
         let class = classes.get(images[at].class).map(String::as_str);
@@ -126,62 +131,61 @@ pub fn images_below(
     path: &Path,
     each: &mut OnImage<'_>,
 ) -> Option<Result<Option<String>, DataError>> {
-    let mut go_on = |path, bytes: Result<&[u8], _>| {
-        each(path, bytes);
-        true
-    };
     is_container(path).then(|| {
         let images = ImageList::open(path)?;
-        images.read(&mut go_on)?;
+        images.read(&mut |path, bytes| {
+            each(path, bytes);
+            true
+        })?;
         Ok(images.remark())
     })
 }
 
 /// The paths that [`images_below`] would visit, relative to the folder. `None` if that cannot be listed.
 pub fn image_paths(folder: &Path) -> Option<Vec<PathBuf>> {
-    let (images, _) =
-        walk::all_files(&open_tree(folder, &Hints::default()).ok()?, Rules::V03).ok()?;
+    let tree = open_tree(folder, &Hints::default()).ok()?;
+    let behaviour = Behaviour { skips_variants: false, ..Behaviour::default() };
+    let (images, _) = walk::all_files(&tree, behaviour).ok()?;
     Some(images.iter().map(|image| path_from_bytes(&image.name)).collect())
 }
 
 /// A hash of the paths, sizes and modification times of the files, and of their labels.
 pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<String> {
     let mut all = blake3::Hasher::new();
-    let mut add = |path: &Path| {
-        let file = path.metadata().ok()?;
-        let changed = file.modified().ok()?.duration_since(UNIX_EPOCH).ok()?.as_nanos();
-        all.update(format!("{path:?} {} {changed}", file.len()).as_bytes());
-        Some(())
-    };
     if path.is_dir() {
         let found = inventory(&open_tree(path, hints).ok()?, reading.test_only, hints).ok()?;
-        found.splits.iter().flatten().try_for_each(|image| match &image.location {
-            Address::Path(file) => add(file),
-            Address::Entry(_) => None,
-        })?;
+        for image in found.splits.iter().flatten() {
+            let Address::Path(file) = &image.location else { return None };
+            add_file(&mut all, file)?;
+        }
         // A list can change the labels and the split of the same files.
         let labels =
             found.splits.map(|images| images.iter().map(|image| image.class).collect::<Vec<_>>());
-        let rest = (
-            labels,
-            found.classes,
-            found.prefixes,
-            found.has_test_split,
-            found.columns,
-            found.remarks.iter().map(Remark::to_string).collect::<Vec<_>>(),
+        let Inventory { classes, prefixes, has_test_split, .. } = found;
+        let columns = list_key(found.columns.iter().map(ListColumn::key));
+        let remarks = Vec::from_iter(found.remarks.iter().map(Remark::to_string));
+        let rest = format!(
+            "({labels:?}, {classes:?}, {prefixes:?}, {has_test_split}, {columns}, {remarks:?})"
         );
-        all.update(format!("{rest:?}").as_bytes());
+        all.update(rest.as_bytes());
         if let Some(target) = found.target {
-            all.update(format!("{target:?}").as_bytes());
+            all.update(target.key().as_bytes());
         }
     } else {
-        add(&path.canonicalize().ok()?)?;
+        add_file(&mut all, &path.canonicalize().ok()?)?;
         // The key of the cache does not tell `--task classification` from no task.
         if hints.insists_on_classes() && !hints.are_classes {
             all.update(b"classification");
         }
     }
     Some(all.finalize().to_hex().to_string())
+}
+
+fn add_file(all: &mut blake3::Hasher, path: &Path) -> Option<()> {
+    let file = path.metadata().ok()?;
+    let changed = file.modified().ok()?.duration_since(UNIX_EPOCH).ok()?.as_nanos();
+    all.update(format!("{path:?} {} {changed}", file.len()).as_bytes());
+    Some(())
 }
 
 #[cfg(test)]
@@ -192,6 +196,60 @@ fn open(
     watch: &mut Watch<'_>,
 ) -> Result<Data, DataError> {
     read(path, reading, hints, &Workspace::default(), watch)
+}
+
+/// All images of a folder, an archive or a Parquet file, whatever their labels.
+///
+/// They are listed once, and can be read several times.
+#[expect(missing_debug_implementations, reason = "an archive holds a closure")]
+pub struct ImageList {
+    shards: Option<Shards>,
+    /// `None` for a Parquet file.
+    tree: Option<FileTree>,
+    images: Vec<ListedFile>,
+    remark: Option<String>,
+}
+
+impl ImageList {
+    /// Fails if `path` cannot be listed.
+    pub fn open(path: &Path) -> Result<Self, DataError> {
+        let shards = Shards::find(path);
+        if shards.is_some() && !path.is_dir() {
+            return Ok(Self { shards, tree: None, images: Vec::new(), remark: None });
+        }
+        let tree = FileTree::open(path, Medium::Images, &Hints::default())?;
+        // With the masks, which some runs have among their samples.
+        let behaviour = Behaviour { skips_variants: false, ..Behaviour::default() };
+        let (images, mut left) = walk::all_files(&tree, behaviour)?;
+        left.forget_containers(shards.iter().flat_map(Shards::paths).count());
+        Ok(Self { shards, tree: Some(tree), images, remark: left.remark() })
+    }
+
+    /// The number of images. A damaged Parquet file counts as one.
+    pub fn count(&self) -> usize {
+        let shards = self.shards.iter().flat_map(Shards::paths);
+        let rows = shards.map(|path| ParquetFile::open(path).map_or(1, |file| file.rows()));
+        rows.fold(self.images.len(), usize::saturating_add)
+    }
+
+    /// A remark on the other files.
+    pub fn remark(&self) -> Option<String> {
+        self.remark.clone()
+    }
+
+    /// Passes on the images, always in the same order. Fails if an archive is damaged.
+    pub fn read(&self, each: &mut OnListed<'_>) -> Result<(), DataError> {
+        if let Some(shards) = &self.shards
+            && !shards.visit(each)
+        {
+            return Ok(());
+        }
+        let Some(tree) = &self.tree else { return Ok(()) };
+        let locations = Vec::from_iter(self.images.iter().map(|image| &image.location));
+        tree.read(&locations, &mut |at, bytes| {
+            each(tree.path().join(path_from_bytes(&self.images[at].name)), bytes)
+        })
+    }
 }
 
 #[cfg(test)]

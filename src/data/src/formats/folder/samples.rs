@@ -22,16 +22,16 @@ use crate::{
     },
     limits::memory,
     picture::tones::Tones,
-    set::{Data, Split, groups},
+    set::{self, Data, Split},
     source::{
         hints::Hints,
         reading::{Reading, Watch},
         remark::{Remark, others},
     },
     split::{
-        self,
+        self, FileHash, Sample,
         division::{Splitter, record::SplitRecord},
-        order::{Sample, interleave},
+        interleave,
         photos::{MAX_PAIRS, Photos, in_two_classes},
     },
     store::{rows::StoredRows, workspace::Workspace},
@@ -51,7 +51,7 @@ pub(super) struct Listed {
     set: Inventory,
     /// The training images, then the test images.
     images: Vec<ListedFile<()>>,
-    /// Those of the classes, of the labels or of the number.
+    /// The names of the classes, of the labels or of the number.
     names: Vec<String>,
     /// One for each image, unless they have classes.
     targets: Option<Targets>,
@@ -72,16 +72,17 @@ pub(super) fn list(
     let max_bytes = tree.max_bytes();
     drop(tree);
     let train_count = train.len();
-    let apart = |ListedFile { class, name, location }: ListedFile| {
-        (ListedFile { class, name, location: () }, location)
-    };
-    let (images, addresses): (Vec<_>, _) = train.into_iter().chain(test).map(apart).unzip();
+    let count = train_count + test.len();
+    let (mut images, mut addresses) = (Vec::with_capacity(count), Vec::with_capacity(count));
+    for ListedFile { class, name, location } in train.into_iter().chain(test) {
+        images.push(ListedFile { class, name, location: () });
+        addresses.push(location);
+    }
+
     let (names, targets) = match &set.target {
         Some(target) => {
-            let refused =
-                |reason| DataError::Table { file: path.clone(), place: String::new(), reason };
-            let (names, targets) =
-                collect(target, &set.classes, &images, reading).map_err(refused)?;
+            let (names, targets) = collect(target, &set.classes, &images, reading)
+                .map_err(|reason| DataError::refused(&path, reason))?;
             (names, Some(targets))
         }
         None => (set.classes.clone(), None),
@@ -98,7 +99,7 @@ pub(super) fn list(
         names,
         targets,
         train_count,
-        files: Files::new(&path, addresses, hints.rules, threads),
+        files: Files::new(&path, addresses, hints.behaviour(), threads),
         max_bytes,
     })
 }
@@ -111,9 +112,9 @@ fn collect(
     reading: &Reading,
 ) -> Result<(Vec<String>, Targets), String> {
     let mut collector = Collector::new(&target.form)?;
-    images
-        .iter()
-        .try_for_each(|image| collector.push(SampleTarget::from_cell(&cells[image.class])))?;
+    for image in images {
+        collector.push(SampleTarget::from_cell(&cells[image.class]))?;
+    }
     collector.finish(&target.column, reading.test_only)
 }
 
@@ -122,9 +123,13 @@ fn strata(images: &[ListedFile<()>], cells: usize) -> Vec<usize> {
     /// The copies of one photo can be this many.
     const MAX_RARE: usize = 20;
     let mut sizes = vec![0; cells];
-    images.iter().for_each(|image| sizes[image.class] += 1);
-    let is_rare = |cell: usize| sizes[cell] <= MAX_RARE;
-    images.iter().map(|image| if is_rare(image.class) { cells } else { image.class }).collect()
+    for image in images {
+        sizes[image.class] += 1;
+    }
+    images
+        .iter()
+        .map(|image| if sizes[image.class] <= MAX_RARE { cells } else { image.class })
+        .collect()
 }
 
 /// Without classes, all images have the label 0.
@@ -148,12 +153,7 @@ pub(super) fn load(
     let pass = Pass { files: &files, workspace, reading, training_photos, max_bytes };
     let Decoded { findings, dims, tones } = pass.run(hints, &mut remarks, watch)?;
     let hashes = findings.hashes();
-    let place = |row: usize| {
-        let image @ ListedFile { name, .. } = &images[row];
-        let key = if has_test_split { name.as_slice() } else { hashes[row].as_ref()?.as_slice() };
-        hashes[row].map(|_| Sample { label: label_of(&set, image), key, row })
-    };
-    let samples: Vec<_> = (0..images.len()).filter_map(place).collect();
+    let samples = readable_samples(&set, &images, &hashes);
     let labels: BTreeSet<Label> = samples.iter().map(|image| image.label).collect();
     let lacks_class = images.iter().any(|image| !labels.contains(&label_of(&set, image)));
     let photos = Photos {
@@ -167,34 +167,39 @@ pub(super) fn load(
         // With a test split, groups only serve the folds of small runs.
         max_pairs: if has_test_split { MAX_PAIRS / 30 } else { MAX_PAIRS },
     };
+
     let root = files.root().to_owned();
     let own_split = has_test_split.then_some(train_count);
     let divided =
         dims.map(|_| divide(samples.clone(), &photos, own_split, reading, hints, &mut remarks));
-    let refused = |reason| DataError::Table { file: root.clone(), place: String::new(), reason };
-    let Divided { splits, groups, record, is_usable } =
-        divided.transpose().map_err(refused)?.unwrap_or_default();
+    let Divided { splits, groups, record, is_usable } = divided
+        .transpose()
+        .map_err(|reason| DataError::refused(&root, reason))?
+        .unwrap_or_default();
     let path = |row: usize| path_of(&set, usize::from(row >= train_count), &images[row]);
     remarks.extend(others(in_two_classes(&hashes, |row| images[row].class, path, hints)));
     remarks.extend(others(unusable(&root, &findings, path, lacks_class || !is_usable)?));
-    let dims = dims
-        .filter(|_| is_usable)
-        .ok_or_else(|| DataError::Layout { set: root, reason: TOO_FEW.to_owned() })?;
+    let (Some(dims), true) = (dims, is_usable) else {
+        return Err(DataError::Layout { set: root, reason: TOO_FEW.to_owned() });
+    };
+
     if form.is_none() {
         remarks.extend(class_remarks(&names));
-        remarks.extend(others(quantity_remark(&names).filter(|_| hints.refuses_quantities())));
+        if hints.refuses_quantities() {
+            remarks.extend(others(quantity_remark(&names)));
+        }
     }
+
     remarks.extend(findings.remarks(path).chain(heic_remark(&findings)));
     if !has_test_split && !splits.iter().any(Vec::is_empty) {
         remarks.push(if form.is_some() { Remark::HeldOutSamples } else { Remark::HeldOutImages });
     }
     let splits = splits.map(interleave);
-    remarks.extend(
-        split::image_leak_warning(&splits, photos.thumbnail, hints)
-            .filter(|_| reading.share() > 0.0),
-    );
+    if reading.share() > 0.0 {
+        remarks.extend(split::image_leak_warning(&splits, photos.thumbnail, hints));
+    }
     let rows: Vec<usize> = splits.iter().flatten().map(|sample| sample.row).collect();
-    let groups = groups::of_samples(&splits, &groups);
+    let groups = set::sample_groups(&splits, &groups);
     let pixels = StoredRows::from_places(
         Arc::clone(workspace.previews.records()),
         findings.places(),
@@ -213,6 +218,21 @@ pub(super) fn load(
         .with_originals(PhotoFiles::new(files, workspace, findings, tones, rows)))
 }
 
+/// The images that have a hash. Their key is their name if the set has a test split, and otherwise that hash.
+fn readable_samples<'a>(
+    set: &Inventory,
+    images: &'a [ListedFile<()>],
+    hashes: &'a [Option<FileHash>],
+) -> Vec<Sample<'a>> {
+    let mut samples = Vec::new();
+    for (row, (image, hash)) in images.iter().zip(hashes).enumerate() {
+        let Some(hash) = hash else { continue };
+        let key = if set.has_test_split { &image.name[..] } else { hash };
+        samples.push(Sample { label: label_of(set, image), key, row });
+    }
+    samples
+}
+
 /// What a model needs in order to read further files alike.
 fn conventions(
     tones: Tones,
@@ -224,7 +244,9 @@ fn conventions(
     conventions.label.clone_from(&hints.label);
     conventions.edit(|details| {
         details.record_choices(hints);
-        form.iter().for_each(|form| form.record(details));
+        if let Some(form) = form {
+            form.record(details);
+        }
         details.split = record;
     });
     conventions
@@ -273,7 +295,7 @@ fn divide<'a>(
     remarks: &mut Vec<Remark>,
 ) -> Result<Divided<'a>, String> {
     let groups = photos.groups(hints)?;
-    let are_used = !hints.is_legacy() && reading.share() < 1.0;
+    let are_used = hints.behaviour().holds_out_groups && reading.share() < 1.0;
     let is_test = |row| Some(row) >= first_test;
     let splitter = Splitter {
         ranked_groups: are_used.then_some(&groups.for_split[..]),
@@ -285,8 +307,9 @@ fn divide<'a>(
     let splits = division.splits;
     let is_tested = reading.share() > 0.0;
     if first_test.is_some() {
-        let subjects = groups.subjects.filter(|_| is_tested);
-        remarks.extend(subjects.and_then(|subjects| subjects.overlap_warning(&splits, hints)));
+        if is_tested && let Some(subjects) = &groups.subjects {
+            remarks.extend(subjects.overlap_warning(&splits, hints));
+        }
     } else if division.is_too_small
         && splits[0].len() > if hints.expects_classes() { photos.classes.len() } else { 1 }
         && groups.subjects.is_some_and(|subjects| subjects.are_used)

@@ -6,8 +6,7 @@ use serde_json::Value;
 
 use super::{
     cursor::{self, Cursor},
-    footer::{Footer, Group},
-    schema::{Field, Leaf},
+    footer::{Field, Footer, Group, Leaf},
     source::Pass,
     spelling::Kind,
 };
@@ -48,9 +47,11 @@ pub(super) fn choose(footer: &Footer, pass: Arc<Pass>) -> io::Result<Columns> {
     fields.sort_by_key(|field| !footer.index.contains(&field.name));
     for field in fields {
         // Columns of one name must not multiply a long list of classes.
-        let feature =
-            features.and_then(|all| all.get(&field.name)).filter(|_| described.insert(&field.name));
-        let cells = match role(field, feature.unwrap_or(&Value::Null), &start)? {
+        let feature = match features.and_then(|all| all.get(&field.name)) {
+            Some(feature) if described.insert(&field.name) => feature,
+            _ => &Value::Null,
+        };
+        let cells = match role(field, feature, &start)? {
             Role::Cells(leaf) => Some(leaf),
             Role::Photos { bytes, path } if columns.photos.is_none() => {
                 columns.photos = Some((columns.names.len(), bytes));
@@ -72,27 +73,24 @@ fn role(field: &Field, feature: &Value, start: &Start) -> io::Result<Role> {
     if field.name.starts_with("__index_level_") {
         return Ok(Role::Unread);
     }
-    let member = |name| {
-        let mut members = field.leaves.iter().filter(|leaf| leaf.depth == 1 && !leaf.is_list());
-        members.find(|leaf| leaf.descriptor.name() == name).cloned()
-    };
     if let Some(bytes) =
-        member("bytes").filter(|leaf| matches!(leaf.kind, Kind::Bytes | Kind::Null))
+        member(field, "bytes").filter(|leaf| matches!(leaf.kind, Kind::Bytes | Kind::Null))
     {
         let is_photo = match feature["_type"].as_str() {
             Some(name) => name == "Image",
             None => matches!(start.content(&bytes)?, Content::Photo | Content::Nothing),
         };
         return Ok(if is_photo {
-            Role::Photos { bytes, path: member("path") }
+            Role::Photos { bytes, path: member(field, "path") }
         } else {
             Role::Unread
         });
     }
+
     let [leaf] = &field.leaves[..] else { return Ok(Role::Unread) };
     let is_readable = match leaf.descriptor.max_rep_level() {
         0 => leaf.depth == 0 && leaf.kind != Kind::Other,
-        1 if leaf.depth == 0 || field.is_marked_list && leaf.depth <= 2 => {
+        1 if leaf.depth == 0 || (field.is_marked_list && leaf.depth <= 2) => {
             matches!(
                 leaf.kind,
                 Kind::Text | Kind::Bytes | Kind::Signed | Kind::Unsigned | Kind::Null
@@ -100,6 +98,7 @@ fn role(field: &Field, feature: &Value, start: &Start) -> io::Result<Role> {
         }
         _ => false,
     };
+
     if !is_readable {
         return Ok(Role::Unread);
     }
@@ -124,12 +123,17 @@ fn role(field: &Field, feature: &Value, start: &Start) -> io::Result<Role> {
     Ok(Role::Cells(leaf))
 }
 
+fn member(field: &Field, name: &str) -> Option<Leaf> {
+    let mut members = field.leaves.iter().filter(|leaf| leaf.depth == 1 && !leaf.is_list());
+    members.find(|leaf| leaf.descriptor.name() == name).cloned()
+}
+
 /// Of a `ClassLabel`, or of a list of them in either of its notations.
 fn class_names(feature: &Value) -> Option<Arc<[String]>> {
     let places = [feature, &feature["feature"], &feature[0]];
     let label = places.into_iter().find(|place| place["_type"] == "ClassLabel")?;
-    let text = |name: &Value| name.as_str().map_or_else(|| name.to_string(), str::to_owned);
-    Some(label["names"].as_array()?.iter().map(text).collect())
+    let names = label["names"].as_array()?.iter();
+    Some(names.map(|name| name.as_str().map_or_else(|| name.to_string(), str::to_owned)).collect())
 }
 
 /// The first rows of a file.

@@ -1,8 +1,12 @@
 //! The pages of a column chunk. The library trusts their sizes and counts, so they are checked here.
 
-use std::io;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::{
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+};
 
 use bytes::Bytes;
 use parquet::basic::{Encoding, Type};
@@ -10,11 +14,11 @@ use parquet::column::page::{Page, PageMetadata, PageReader};
 use parquet::data_type::ByteArray;
 use parquet::errors::ParquetError;
 
-use super::codec::Codec;
-use super::footer::Chunk;
-use super::schema::Leaf;
-use super::source::{Pass, at_most, damaged, ensure, invalid};
-use super::thrift::{Fields, signed, take, unsigned};
+use super::{
+    footer::{Chunk, Leaf},
+    source::{Codec, Pass, at_most, damaged, ensure, invalid},
+    thrift::{Fields, signed, take, unsigned},
+};
 use crate::limits::memory;
 
 /// Bytes of a page. pyarrow may put a thousand photos into one.
@@ -95,7 +99,7 @@ impl Pages {
         Ok(Page::DictionaryPage { buf, num_values, encoding: Encoding::PLAIN, is_sorted: false })
     }
 
-    /// Such a page becomes one of version 2, which can tell the library how many values it holds.
+    /// Turns a page of version 1 into one of version 2, which can tell the library how many values it holds.
     fn version_1(&mut self, about: &Fields, bytes: Bytes, size: usize) -> io::Result<Page> {
         let bytes = self.chunk.codec.unpack(bytes, 0, size)?;
         let mut rest = &bytes[..];
@@ -141,6 +145,7 @@ impl Pages {
             self.pass.spend(count * ITEM_BYTES)?;
             memory::require((items * size_of::<ByteArray>()) as u64)?;
         }
+
         let start = levels[0] + levels[1];
         let present = self.most_values(&buf[start..], count, encoding)?.min(count);
         if present == 0 {
@@ -148,6 +153,7 @@ impl Pages {
             encoding = Encoding::PLAIN;
             buf.truncate(start);
         }
+
         Ok(Page::DataPageV2 {
             buf,
             num_values: count as u32,
@@ -172,6 +178,7 @@ impl Pages {
         if !matches!(encoding, Encoding::DELTA_BYTE_ARRAY | Encoding::DELTA_LENGTH_BYTE_ARRAY) {
             return Ok(count);
         }
+
         let lengths = Deltas::read(&mut bytes, count)?;
         self.reserve(lengths.count * ITEM_BYTES)?;
         self.reserve(lengths.sum(&mut bytes)?)?;

@@ -2,10 +2,7 @@
 //!
 //! Rule: only the image's own properties turn it. Its Exif orientation repeats them, and is not read.
 
-mod colours;
 mod items;
-mod reader;
-mod sequence;
 mod tile;
 
 use std::ops::Range;
@@ -14,12 +11,11 @@ use image::metadata::Orientation::{FlipHorizontal, FlipVertical, Rotate90, Rotat
 
 use super::{
     exif,
-    flaw::ImageFlaw,
-    raster::{Raster, Target, damaged},
+    raster::{ImageFlaw, Raster, Target, damaged},
 };
 use crate::shape::Dims;
+use items::Reader;
 use items::{Item, Items};
-use reader::Reader;
 use tile::{Allowance, Tile};
 
 /// Crops, turns and mirrorings of an image. Each copies it, and a photo has at most one of each.
@@ -49,6 +45,7 @@ fn main_image(bytes: &[u8], target: Target) -> Result<Raster, ImageFlaw> {
     if has_alpha || edits().count() > MAX_EDITS {
         return Err(ImageFlaw::UNUSUAL_HEIC);
     }
+
     let mut image = joined(&items, item, target)?;
     for (kind, edit) in edits() {
         let value = edit.rest().first().ok_or_else(invalid_index)?;
@@ -99,6 +96,7 @@ fn joined(items: &Items<'_>, image: &Item<'_>, target: Target) -> Result<Raster,
     let Grid { tiles, counts: [across, down], size: [columns, height] } =
         Grid::of(items, image, &mut allowance).ok_or_else(invalid_index)?;
     let dims = target.check(height, columns, 3)?;
+
     let mut pixels = vec![[0; 3]; height * columns];
     let mut first_size = None;
     for (at, item) in tiles.into_iter().enumerate() {

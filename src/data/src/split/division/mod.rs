@@ -2,7 +2,6 @@
 //!
 //! Rule: a test split has no sample that the model in question has seen, or else a remark says that it may.
 
-pub(crate) mod identity;
 pub(crate) mod record;
 pub(crate) mod seen;
 pub(crate) mod similar_texts;
@@ -12,17 +11,14 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use super::{
-    hold_out_by_rank,
-    order::{Sample, fingerprint},
-};
+use super::{Sample, fingerprint, hold_out_by_rank};
 use crate::{
-    source::{choices::SplitRule, hints::Hints, reading::Reading, remark::Remark},
+    source::{hints::Hints, reading::Reading, remark::Remark},
     summary::counted,
 };
-use identity::{Identities, Identity, Scheme, threshold};
 use record::{Overlap, SplitRecord};
 use seen::{Capacity, SeenSamples, Status};
+use seen::{Identities, Identity, Scheme, threshold};
 
 /// A test split gets a warning if it has shrunk by this factor, to fewer than this many samples.
 const SHRUNK: usize = 3;
@@ -51,7 +47,7 @@ pub(crate) struct Division<'a> {
     pub(crate) is_too_small: bool,
     /// Still without the training samples.
     record: Option<SplitRecord>,
-    /// That of the hold-out; 0 if the set has a split of its own.
+    /// The share that is held out; 0 if the set has a split of its own.
     held_out_share: f64,
 }
 
@@ -65,6 +61,7 @@ impl Splitter<'_> {
         if self.is_test.is_none() {
             remarks.extend(self.leave_out_seen(&mut samples, &seen));
         }
+
         let share = self.reading.share();
         let mut splits = self.split(samples);
         let is_too_small = splits[1].is_empty() && (share > 0.0 || splits[0].is_empty());
@@ -75,8 +72,9 @@ impl Splitter<'_> {
             }
             warning = self.warning(&splits[1], &seen);
         }
+
         let held_out_share = if self.is_test.is_none() { share } else { 0.0 };
-        let record = (!plan.is_unrecorded && self.hints.is_since_v04()).then(|| {
+        let record = (!plan.is_unrecorded && self.hints.behaviour().has_stable_split).then(|| {
             let record = SplitRecord { rule: plan.rule, inherited, ..SplitRecord::default() };
             let record = record.with_leak(warning.is_some());
             if held_out_share == share { record.with_share(share) } else { record }
@@ -93,7 +91,7 @@ impl Splitter<'_> {
                 [samples, test]
             }
             None if share == 0.0 => [samples, Vec::new()],
-            None if self.hints.split.rule == SplitRule::Stable && self.hints.is_since_v04() => {
+            None if self.hints.splits_stably() => {
                 match stable::hold_out(samples, &self.identities.by_row, share, &|_| true) {
                     // A tiny set may have no group that all its classes can spare.
                     [all, test] if test.is_empty() => {
@@ -115,10 +113,11 @@ impl Splitter<'_> {
 
     /// The cached samples of an initial model as a record, with which any machine makes the same split.
     fn cached_samples(&self, samples: &[Sample<'_>]) -> Option<SeenSamples> {
-        let cache = Some(&*self.hints.seen).filter(|cache| !cache.is_empty())?;
-        if self.reading.test_only {
+        let cache = &*self.hints.seen;
+        if cache.is_empty() || self.reading.test_only {
             return None;
         }
+
         let scheme = self.identities.scheme;
         let mut missing = cache.clone();
         let mut found = Vec::new();
@@ -128,11 +127,13 @@ impl Splitter<'_> {
             missing.remove(&fingerprint(sample.key));
             found.push(identity);
         }
+
         // A missing file is known if it comes back, but a missing row may be here in another spelling.
         if scheme.fingerprints == Scheme::FILES {
             let files = std::mem::take(&mut missing).into_iter();
             found.extend(files.map(|file| Identity::new(file, None)));
         }
+
         let threshold = threshold(self.reading.share());
         let seen =
             SeenSamples::of(found, scheme, &SeenSamples::default(), threshold, self.capacity);
@@ -153,6 +154,7 @@ impl Splitter<'_> {
         if matches!(overlap, Overlap::Avoid | Overlap::Report) {
             return None;
         }
+
         let groups_with = |status| -> BTreeSet<usize> {
             let found = samples.iter().filter(|sample| self.status(sample, seen) == status);
             found.map(|sample| self.related[sample.row]).collect()
@@ -170,6 +172,7 @@ impl Splitter<'_> {
             samples.retain(is_sure);
             verb = "may have";
         }
+
         let count = counted(before - samples.len(), self.noun);
         (samples.len() < before).then(|| {
             Remark::Other(format!("{count} left out: the model {verb} seen them, or related ones"))
@@ -192,6 +195,7 @@ impl Splitter<'_> {
                 *splits = stable::hold_out(all, &self.identities.by_row, share, &may_be_unseen);
             }
         }
+
         let noun = self.noun;
         let score = self.hints.score_name();
         let left = splits[1].len();
@@ -214,7 +218,7 @@ impl Splitter<'_> {
         let count =
             |status| test.iter().filter(|sample| self.status(sample, seen) == status).count();
         match count(Status::Seen) {
-            0 => (count(Status::Unknown) > 0 || seen.has_gaps() && !test.is_empty())
+            0 => (count(Status::Unknown) > 0 || (seen.has_gaps() && !test.is_empty()))
                 .then_some(Remark::PossiblySeen),
             count => Some(Remark::Seen(count)),
         }

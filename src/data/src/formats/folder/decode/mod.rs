@@ -1,7 +1,6 @@
 //! The one pass over a set's files. It reads, hashes, decodes and downscales each, and resumes after a kill.
 
 pub(super) mod files;
-mod findings;
 mod originals;
 mod preview;
 
@@ -28,11 +27,11 @@ use crate::{
     },
 };
 pub(super) use files::Files;
-pub(super) use findings::Findings;
-use findings::{shape_remark, usual_side};
 pub(super) use originals::PhotoFiles;
+pub(super) use preview::Findings;
 pub use preview::holds_any_file;
 use preview::{Keeping, Previewer};
+use preview::{shape_remark, usual_side};
 
 /// Files from all over the set that are decoded first, and show what the others will need.
 const PILOT: usize = 64;
@@ -73,7 +72,10 @@ impl Pass<'_> {
         let assumed =
             hints.tones.unwrap_or(Tones { fast_decode: hints.fast_decode, ..Tones::default() });
         let mut findings = self.decode_all(assumed, &resizes, watch)?;
-        remarks.extend(resizes.load(Ordering::Relaxed).then_some(Remark::Resized));
+        if resizes.load(Ordering::Relaxed) {
+            remarks.push(Remark::Resized);
+        }
+
         let tones = hints.tones.unwrap_or_else(|| Tones {
             fast_decode: hints.fast_decode && findings.originals().any(Original::suits_fast_decode),
             ..findings.seen().tones()
@@ -84,6 +86,7 @@ impl Pass<'_> {
             findings = self.decode_all(tones, &resizes, watch)?;
             remarks.extend(others(tones.remarks()));
         }
+
         let dims = findings
             .dims()
             .map(|dims| if self.reading.colour { Dims { channels: 3, ..dims } } else { dims });

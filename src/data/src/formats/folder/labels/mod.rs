@@ -9,12 +9,8 @@ mod lists;
 mod matching;
 mod names;
 
-mod table;
-mod targets;
 #[cfg(test)]
 mod tests;
-mod votes;
-mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +19,7 @@ use super::{
     walk,
 };
 use crate::{
-    contents::medium::Medium,
+    contents::names::Medium,
     error::{DataError, unreadable},
     formats::tree::FileTree,
     label::{
@@ -32,18 +28,14 @@ use crate::{
         targets::Task,
     },
     limits::memory,
-    source::{
-        choices::LabelSource,
-        hints::{Hints, Rules},
-        remark::others,
-    },
+    source::{choices::LabelSource, hints::Hints, remark::others},
     summary::listed,
     text::{folded, position, shown},
 };
 use assembly::{Labels, add_tests, assemble};
+use column::Quantity;
 use lists::{Lists, NoLabels};
-use targets::Quantity;
-use words::Path;
+use matching::Path;
 
 const ADVICE: &str = "add a labels.csv with the columns file and label, or sort the files";
 
@@ -99,6 +91,7 @@ pub(crate) fn inventory(
         }
         (set, _) => set?,
     };
+
     if set.target.is_none() && !hints.expects_classes() {
         return Err(tree.choice_error(needs_list("its folders are classes", hints)));
     }
@@ -115,7 +108,7 @@ fn needs_list(why: &str, hints: &Hints) -> String {
     )
 }
 
-/// Also counts the lists that are used, and tells of a `quantity` in one that has no classes.
+/// Lists a set for one task. It counts the lists that are used, and tells of a `quantity` in one that has no classes.
 fn labelled(
     tree: &FileTree,
     test_only: bool,
@@ -125,22 +118,23 @@ fn labelled(
 ) -> Result<Inventory, DataError> {
     let (by_folders, seen) = walk::by_folders(tree, test_only, hints);
     let folders = judge(&seen, hints);
-    let must_be_listed = tree.medium() == Medium::EmbeddedImages
-        || hints.label.is_some()
-        || !hints.expects_classes();
-    let named = must_be_listed.then_some(LabelSource::List).or(hints.labels);
+    let named = named_source(tree, hints);
     let are_classes = named.map_or(folders.may_be_classes(), LabelSource::are_folders);
     let is_settled = are_classes && !seen.has_list;
-    let lacks_tests = hints.is_current() && by_folders.as_ref().is_ok_and(has_unused_split);
-    if hints.rules < Rules::V03 || is_settled && !lacks_tests {
+    let lacks_tests =
+        hints.behaviour().labels_tests_by_list && by_folders.as_ref().is_ok_and(has_unused_split);
+    if !hints.behaviour().finds_labels_beyond_folders || (is_settled && !lacks_tests) {
         return by_folders;
     }
+
     let mut survey = match walk::survey(tree, hints) {
         Ok(survey) => survey,
         Err(error) if folders == Folders::Splits => return Err(error),
         Err(_) => return by_folders,
     };
-    survey.lists.retain(|list| hints.is_current() || !list.name.ends_with(b".parquet"));
+    if !hints.behaviour().reads_parquet {
+        survey.lists.retain(|list| !list.name.ends_with(b".parquet"));
+    }
     memory::require(survey.images.len() as u64 * LABELLED_BYTES)
         .map_err(unreadable(tree.path()))?;
     let (paths, list_paths) = Path::below_common(&survey.images, &survey.lists);
@@ -150,16 +144,15 @@ fn labelled(
         lists => lists?,
     };
     let may_be_listed = named == Some(LabelSource::List)
-        || named.is_none() && (!are_classes || lists.rival_the_folders());
-    *quantity = lists.quantity().filter(|_| may_be_listed);
-    let known = if test_only { &hints.classes[..] } else { &[] };
+        || (named.is_none() && (!are_classes || lists.rival_the_folders()));
+    *quantity = if may_be_listed { lists.quantity() } else { None };
     let sources = Sources {
         folders,
         seen: &seen,
         folders_fail: by_folders.is_err(),
         lists: &lists,
         paths: &paths,
-        known,
+        known: if test_only { &hints.classes } else { &[] },
     };
     let choice = match named {
         _ if is_settled => Ok(Choice::Folders(None)),
@@ -197,6 +190,14 @@ fn labelled(
     Ok(set)
 }
 
+/// What has to give the labels, if the user, the task or the format settles that.
+fn named_source(tree: &FileTree, hints: &Hints) -> Option<LabelSource> {
+    let must_be_listed = tree.medium() == Medium::EmbeddedImages
+        || hints.label.is_some()
+        || !hints.expects_classes();
+    if must_be_listed { Some(LabelSource::List) } else { hints.labels }
+}
+
 /// As where `val/` has all classes in one folder, and a list.
 fn has_unused_split(set: &Inventory) -> bool {
     !set.has_test_split
@@ -205,9 +206,10 @@ fn has_unused_split(set: &Inventory) -> bool {
 
 /// The user has never seen the `count` lists of photos within Parquet files, so no remark names or counts them.
 fn without_inner_lists(labels: Labels, tree: &FileTree, lists: &Lists<'_>, count: usize) -> Labels {
-    match tree.medium() == Medium::EmbeddedImages {
-        true => Labels { lists: count, origin: lists.columns(), ..labels },
-        false => labels,
+    if tree.medium() == Medium::EmbeddedImages {
+        Labels { lists: count, origin: lists.columns(), ..labels }
+    } else {
+        labels
     }
 }
 
@@ -235,6 +237,7 @@ impl Sources<'_> {
                 labels => labels.map_err(|(NoLabels::Absent(why) | NoLabels::Refused(why))| why),
             },
         };
+
         labels.map(Choice::Other).map_err(|why| match (&hints.label, hints.labels) {
             (Some(column), _) => {
                 format!("--target {}: {why}; name a column of the list of labels", shown(column))
@@ -248,7 +251,7 @@ impl Sources<'_> {
         let Self { folders, seen, .. } = *self;
         let are_known =
             |names: &[String]| names.iter().all(|name| position(&hints.classes, name).is_some());
-        let is_settled = !hints.is_since_v04() || are_known(&seen.classes);
+        let is_settled = !hints.behaviour().refuses_rival_labels || are_known(&seen.classes);
         let not =
             |what: &str| Choice::Folders(Some(format!("the folders are the classes, not {what}")));
         let why_no_list = match self.lists.labels() {
@@ -265,19 +268,22 @@ impl Sources<'_> {
             }
             Err(NoLabels::Refused(why)) => return Ok(not(&format!("a list ({why})"))),
         };
+
         if folders.may_be_classes()
             || seen.is_unclear
-            || folders == Folders::Containers && seen.is_in_split
+            || (folders == Folders::Containers && seen.is_in_split)
         {
             return Ok(Choice::Folders(None));
         }
+
         let labels = match names::read(self.paths, self.known) {
             Ok(labels) if self.beat_the_folders(&labels) => labels,
             Ok(_) => return Ok(Choice::Folders(None)),
             Err(why) => return Ok(Choice::Nothing(format!("{why_no_list}, and {why}"))),
         };
-        let are_rivals =
-            folders == Folders::Containers && !self.folders_fail && hints.is_since_v04();
+        let are_rivals = folders == Folders::Containers
+            && !self.folders_fail
+            && hints.behaviour().refuses_rival_labels;
         let first = labels.of_images.iter().flatten().next();
         if !are_rivals || first.is_some_and(|label| are_known(std::slice::from_ref(&label.class))) {
             return Ok(Choice::Other(labels));
@@ -285,6 +291,7 @@ impl Sources<'_> {
         if is_settled {
             return Ok(Choice::Folders(None));
         }
+
         let names = listed(seen.classes.iter().map(|name| format!("{}/", shown(name))));
         Err(format!(
             "the classes may be the folders ({names}) or {}; sort the files into one folder for each class (or give --labels folders or --labels names)",
@@ -329,6 +336,17 @@ fn judge(seen: &Seen, hints: &Hints) -> Folders {
     }
 }
 
+/// Whether knowing the folder, or else the label, leaves more than a tenth of the other wrong. `counts` has the
+/// images of each folder and label.
+fn is_mixed(counts: &BTreeMap<(&str, &str), usize>, by_folder: bool) -> bool {
+    let mut most = BTreeMap::<&str, usize>::new();
+    for ((folder, label), count) in counts {
+        let best = most.entry(if by_folder { folder } else { label }).or_default();
+        *best = (*best).max(*count);
+    }
+    most.values().sum::<usize>() * 10 < counts.values().sum::<usize>() * 9
+}
+
 /// Whether the labels sort the images in another way than the folders, rather than rename or correct them.
 fn tells_more(labels: &Labels, paths: &[Path], seen: &Seen, failed: bool, kind: Folders) -> bool {
     let folders: BTreeSet<String> = seen.classes.iter().map(|name| folded(name)).collect();
@@ -344,16 +362,8 @@ fn tells_more(labels: &Labels, paths: &[Path], seen: &Seen, failed: bool, kind: 
             *counts.entry((folder, &label.class)).or_default() += 1;
         }
     }
+
     let total: usize = counts.values().sum();
-    // Whether knowing one side leaves more than a tenth of the other side wrong.
-    let is_mixed = |by_folder: bool| {
-        let mut most = BTreeMap::<&str, usize>::new();
-        for ((folder, label), count) in &counts {
-            let best = most.entry(if by_folder { folder } else { label }).or_default();
-            *best = (*best).max(*count);
-        }
-        most.values().sum::<usize>() * 10 < total * 9
-    };
     // As where `images/` has the set, and `figures/` lies beside it.
     let are_in_containers = counts.keys().all(|(folder, _)| is_container(folder));
     total * 2 > sorted
@@ -361,9 +371,9 @@ fn tells_more(labels: &Labels, paths: &[Path], seen: &Seen, failed: bool, kind: 
         && !counts.keys().any(|(_, label)| folders.contains(&folded(label)))
         && match kind {
             _ if are_in_containers && labels.are_certain => true,
-            _ if failed || are_in_containers => is_mixed(false) || is_mixed(true),
-            Folders::Numbered => is_mixed(false),
-            Folders::Classes => is_mixed(false) && is_mixed(true),
+            _ if failed || are_in_containers => is_mixed(&counts, false) || is_mixed(&counts, true),
+            Folders::Numbered => is_mixed(&counts, false),
+            Folders::Classes => is_mixed(&counts, false) && is_mixed(&counts, true),
             Folders::Missing | Folders::Splits | Folders::Containers => true,
         }
 }

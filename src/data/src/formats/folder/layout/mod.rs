@@ -4,8 +4,6 @@
 //!
 //! Rule: training and evaluation detect the same layout.
 
-mod members;
-mod nesting;
 pub(super) mod variants;
 
 use std::{cell::Cell, collections::BTreeSet};
@@ -13,17 +11,17 @@ use std::{cell::Cell, collections::BTreeSet};
 use super::file_names::contents;
 use crate::{
     column::dates::MONTHS,
-    contents::names::is_ignored,
+    contents::names::{is_heic, is_ignored},
     error::DataError,
     formats::{
         cifar10,
         tree::{Entry, FileTree, Kind},
     },
     limits::MAX_FOLDERS,
-    source::{hints::Hints, remark::Remark},
+    source::{choices::LabelSource, hints::Hints, remark::Remark},
     split::{TEST_NAMES, TRAIN_NAMES},
     summary::listed,
-    text::{folded, shown_bytes},
+    text::{folded, has_word, shown_bytes, words},
 };
 
 /// Folders around a set, and folders between a class and its first image, at most.
@@ -147,6 +145,7 @@ impl Finder<'_> {
             (None, [only]) => self.within(&self.list(only), depth - 1)?.map(|set| (*only, set)),
             (None, _) => return self.flat(entries).map(Some),
         };
+
         Ok(inner.map(|(wrapper, mut set)| {
             set.others.extend(without(entries, &[Some(wrapper)]));
             set
@@ -163,22 +162,20 @@ impl Finder<'_> {
             let classes: Vec<_> = members.into_iter().map(|member| member.entry).collect();
             self.test_split(entries, &classes)
         });
-        let is_extra = |folder: &Entry| {
-            rank(folder, &TEST_NAMES).is_some()
-                || EXTRAS.split(' ').any(|start| name(folder).starts_with(start))
-        };
         let are_dates = folders(&inner).all(is_date);
-        let is_rival = |folder: &&Entry| {
+        let is_certain =
+            !self.hints.behaviour().finds_splits_by_content || (test.is_some() && !are_dates);
+        let rivals = folders(entries).filter(|folder| {
             folder.name != train.name
                 && !is_extra(folder)
                 && self.has_images(folder, MAX_NESTED)
                 && (are_dates || !share_folders(&self.list(folder), &inner))
-        };
-        let is_certain = self.hints.is_legacy() || test.is_some() && !are_dates;
-        let rivals = if is_certain { 0 } else { folders(entries).filter(is_rival).take(2).count() };
-        if classes == 0 || rivals == 2 || rivals == 1 && (are_dates || classes == 1) {
+        });
+        let rivals = if is_certain { 0 } else { rivals.take(2).count() };
+        if classes == 0 || rivals == 2 || (rivals == 1 && (are_dates || classes == 1)) {
             return None;
         }
+
         let remark = (rivals == 1).then(|| {
             format!("{} is taken as the training split (rename it if it is a class)", prefix(train))
         });
@@ -209,16 +206,23 @@ impl Finder<'_> {
 
     /// The entry that is named like a test split and has images of these classes.
     fn test_split<'e>(&self, entries: &'e [Entry], classes: &[Entry]) -> Option<&'e Entry> {
-        let names = if self.hints.is_legacy() { &TEST_NAMES[..1] } else { &TEST_NAMES[..] };
-        let has_classes = |folder: &&Entry| {
-            share_folders(&self.list(folder), classes) && self.has_images(folder, MAX_NESTED)
+        let names = if self.hints.behaviour().finds_splits_by_content {
+            &TEST_NAMES[..]
+        } else {
+            &TEST_NAMES[..1]
         };
-        named(entries, names).into_iter().find(has_classes)
+        named(entries, names).into_iter().find(|folder| {
+            share_folders(&self.list(folder), classes) && self.has_images(folder, MAX_NESTED)
+        })
     }
 
     /// The layout in which the entries are the classes, or folders that contain them.
     fn flat(&self, entries: &[Entry]) -> Result<Layout, DataError> {
-        let test = self.test_split(entries, entries).filter(|_| !self.hints.is_legacy());
+        let mut test = self.test_split(entries, entries);
+        if !self.hints.behaviour().finds_splits_by_content {
+            test = None;
+        }
+
         let mut set = self.of_splits(entries, [None, test])?;
         let classes = std::mem::take(&mut set.others);
         let with_images: Vec<_> = folders(&classes)
@@ -238,6 +242,7 @@ impl Finder<'_> {
             ));
             return Ok(set);
         }
+
         let split_names = [&TRAIN_NAMES[..], &TEST_NAMES].concat();
         let remark = match named(&classes, &split_names).first() {
             Some(class) => Some(format!("{} is taken as a class", prefix(class))),
@@ -254,10 +259,14 @@ impl Finder<'_> {
 
     /// Whether a folder that stands alone is a class, rather than a wrapper of classes.
     fn is_class(&self, folder: &Entry) -> bool {
-        let is_known =
-            |entry: &Entry| self.hints.classes.iter().any(|class| folded(class) == name(entry));
         let inner = self.list(folder);
-        folders(&inner).next().is_none() || is_known(folder) && !folders(&inner).any(is_known)
+        folders(&inner).next().is_none()
+            || (self.is_known(folder) && !folders(&inner).any(|entry| self.is_known(entry)))
+    }
+
+    /// Whether it has the name of one of a model's classes.
+    fn is_known(&self, entry: &Entry) -> bool {
+        self.hints.classes.iter().any(|class| folded(class) == name(entry))
     }
 
     fn has_images(&self, folder: &Entry, depth: usize) -> bool {
@@ -265,7 +274,7 @@ impl Finder<'_> {
         let mut files =
             inner.iter().filter(|entry| entry.kind == Kind::File && !is_ignored(&entry.name));
         files.any(|file| self.tree.medium().includes(&file.name))
-            || depth > 0 && folders(&inner).any(|entry| self.has_images(entry, depth - 1))
+            || (depth > 0 && folders(&inner).any(|entry| self.has_images(entry, depth - 1)))
     }
 
     /// An unreadable folder counts as empty.
@@ -273,6 +282,106 @@ impl Finder<'_> {
         let Some(left) = self.budget.get().checked_sub(1) else { return Vec::new() };
         self.budget.set(left);
         self.tree.list(&folder.location).unwrap_or_default()
+    }
+
+    /// The folders that hold the photos of another one again, under the same names.
+    fn variant_folders(&self, entries: &[Entry]) -> Vec<Entry> {
+        if !self.hints.behaviour().skips_variants || self.hints.labels == Some(LabelSource::Folders)
+        {
+            return Vec::new();
+        }
+
+        let Some((original, variants)) = variants::folders(entries) else {
+            return Vec::new();
+        };
+        let own = self.list(original);
+        let with_heic = self.hints.behaviour().reads_heic;
+        let photos: BTreeSet<_> =
+            variants::images(&own, with_heic).map(|file| variants::photo_of(file).name).collect();
+
+        let mut repeating = Vec::new();
+        for folder in variants {
+            let inner = self.list(folder);
+            let known = variants::images(&inner, with_heic)
+                .filter(|file| photos.contains(&variants::photo_of(file).name));
+            if share_folders(&inner, &own) || known.count() * 2 > inner.len() {
+                repeating.push(folder.clone());
+            }
+        }
+        repeating
+    }
+
+    /// The classes among the entries of a split, or within them.
+    fn members(&self, entries: Vec<Entry>) -> Result<Members, DataError> {
+        let variants = self.variant_folders(&entries);
+        let entries = without(&entries, &variants.iter().map(Some).collect::<Vec<_>>());
+        let mut remarks =
+            Vec::from_iter((!variants.is_empty()).then(|| variants_remark(&variants)));
+        let (outer, strays): (Vec<_>, Vec<_>) = entries.iter().cloned().partition(|entry| {
+            entry.kind == Kind::Folder
+                && !is_ignored(&entry.name)
+                && self.has_images(entry, MAX_NESTED)
+        });
+        let is_alone = outer.len() == 1 && !variants.is_empty();
+        let members = if is_alone || self.hold_the_classes(&outer)? {
+            remarks.push(Remark::NewerLayout(
+                "the classes are the folders within the outer ones".to_owned(),
+            ));
+            let mut members = Vec::new();
+            for folder in &outer {
+                for entry in self.list(folder) {
+                    members.push(Member { entry, outer: [&folder.name[..], b"/"].concat() });
+                }
+            }
+            members.extend(plain(strays).filter(|member| member.entry.kind != Kind::Folder));
+            members.sort_by(|a, b| a.entry.name.cmp(&b.entry.name));
+            members
+        } else {
+            plain(entries).collect()
+        };
+        Ok(Members { members, variants, remarks })
+    }
+
+    /// Whether the classes are the folders within these.
+    fn hold_the_classes(&self, outer: &[Entry]) -> Result<bool, DataError> {
+        if !self.hints.behaviour().finds_inner_classes
+            || outer.iter().all(|folder| self.is_known(folder))
+            || (outer.iter().all(is_date) && self.hints.labels.is_none())
+        {
+            return Ok(false);
+        }
+
+        if let Some(named) = self.hints.labels {
+            return Ok(named == LabelSource::InnerFolders);
+        }
+        let mut inner = Vec::new();
+        for folder in outer {
+            let entries = self.list(folder);
+            if entries
+                .iter()
+                .filter(|entry| entry.kind == Kind::File && self.tree.medium().takes(&entry.name))
+                .filter(|entry| self.hints.behaviour().reads_heic || !is_heic(&entry.name))
+                .count()
+                > folders(&entries).count()
+            {
+                return Ok(false);
+            }
+            inner.extend(folders(&entries).cloned());
+        }
+
+        match judge_nesting(outer, &inner) {
+            Outer::Classes => Ok(false),
+            Outer::Parts => Ok(true),
+            Outer::Unclear if inner.iter().all(|folder| self.is_known(folder)) => Ok(true),
+            Outer::Unclear => {
+                let inner: BTreeSet<_> = inner.iter().map(prefix).collect();
+                Err(self.tree.choice_error(format!(
+                    "the classes may be the outer folders ({}) or the inner ones ({}); sort the files into one folder for each class (or give --labels folders or --labels inner-folders)",
+                    listed(outer.iter().map(prefix)),
+                    listed(inner.into_iter())
+                )))
+            }
+        }
     }
 }
 
@@ -289,6 +398,12 @@ impl Layout {
     pub(super) fn is_nested(&self) -> bool {
         self.splits.iter().flatten().flatten().any(|member| !member.outer.is_empty())
     }
+}
+
+/// Whether a folder beside `train/` is named as something else than a class.
+fn is_extra(folder: &Entry) -> bool {
+    rank(folder, &TEST_NAMES).is_some()
+        || EXTRAS.split(' ').any(|start| name(folder).starts_with(start))
 }
 
 fn plain(entries: Vec<Entry>) -> impl Iterator<Item = Member> {
@@ -352,4 +467,63 @@ fn is_date(entry: &Entry) -> bool {
             .is_some_and(|year: u16| (1990..2100).contains(&year));
         is_year || MONTHS.split(' ').any(|month| month == word || month[..3] == *word)
     })
+}
+
+/// Words for the parts that a set is divided into.
+const PARTS: &str = "fold folds kfold cv split part batch set subset shard chunk";
+
+/// Words whose number is a class.
+const CLASSES: &str = "class label category type grade stage level digit";
+
+/// Inner folders that only hold files.
+const CONTAINERS: &str = "image images img imgs photos masks labels annotations";
+
+/// What such folders are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Outer {
+    Classes,
+    /// Folds or batches, which hold the classes.
+    Parts,
+    /// Numbered, as patients and sites are, but classes too.
+    Unclear,
+}
+
+/// A name without its number or its single letter: `fold` of `fold_3` and of `Fold A`.
+fn stem(folder: &Entry) -> Vec<String> {
+    words(&name(folder)).into_iter().filter(|word| word.chars().count() > 1).collect()
+}
+
+fn may_be_class(folder: &Entry) -> bool {
+    let name = name(folder);
+    let is_split = TRAIN_NAMES.iter().chain(&TEST_NAMES).any(|split| *split == name);
+    !is_split && !is_date(folder) && !has_word(CONTAINERS, &name)
+}
+
+/// Folders that each hold the same folders: the classes may be the outer or the inner ones.
+///
+/// `inner` has the folders within all of the `outer` ones.
+fn judge_nesting(outer: &[Entry], inner: &[Entry]) -> Outer {
+    let names: BTreeSet<String> =
+        inner.iter().filter(|folder| may_be_class(folder)).map(name).collect();
+    let repeat = names.len() > 1 && names.len() * 2 <= inner.len();
+    let stems: BTreeSet<_> = outer.iter().map(stem).collect();
+    if !repeat || stems.len() != 1 {
+        return Outer::Classes;
+    }
+
+    let stem = stem(&outer[0]);
+    let is_named = |list| stem.iter().any(|word| has_word(list, word));
+    // As in `subject1/session1`.
+    let inner_stems: BTreeSet<_> = inner.iter().map(self::stem).collect();
+    let are_counted =
+        inner_stems.len() == 1 && inner_stems.iter().flatten().any(|word| !has_word(CLASSES, word));
+    let are_letters =
+        stem.is_empty() && !outer.iter().any(|folder| name(folder).contains(char::is_numeric));
+    if is_named(PARTS) {
+        Outer::Parts
+    } else if is_named(CLASSES) || are_counted || are_letters {
+        Outer::Classes
+    } else {
+        Outer::Unclear
+    }
 }

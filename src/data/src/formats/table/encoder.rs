@@ -1,0 +1,355 @@
+//! Encodes rows as network inputs. An unreadable cell counts as missing, and is reported.
+
+use std::{cmp::Reverse, collections::HashMap};
+
+use super::{
+    dialect::account::Tally,
+    inputs::spelling::{Scale, date_order},
+    sheet::Sheet,
+};
+use crate::{
+    column::{Column, dates::DatePart},
+    error::DataError,
+    label::vocabulary::count_filled,
+    limits::threads,
+    source::{
+        hints::Hints,
+        remark::{Remark, others},
+    },
+    summary::{counted, listed_names},
+    text::{folded, shown},
+};
+
+/// Characters of a cell that a message quotes.
+const MAX_QUOTED: usize = 40;
+
+/// A number is lost if it lies beyond the range of its inputs by this share of that range.
+const CLIPPED: f64 = 0.05;
+
+/// A sheet, and the columns that the inputs come from.
+pub(super) struct Encoder<'a> {
+    sheet: &'a Sheet,
+    columns: Vec<EncodedColumn<'a>>,
+}
+
+#[derive(Clone)]
+struct EncodedColumn<'a> {
+    /// Its position in the sheet.
+    column: usize,
+    inputs: &'a [Column],
+    kind: Kind,
+}
+
+#[derive(Clone)]
+enum Kind {
+    Numbers(Scale),
+    Date(DatePart),
+    Categories(Categories),
+    FreeText,
+}
+
+/// The positions of a column's categories, as they are spelt and without case.
+#[derive(Clone)]
+struct Categories {
+    exact: HashMap<String, usize>,
+    folded: HashMap<String, usize>,
+    /// The bytes of a row that has none of them.
+    absent: Vec<u8>,
+}
+
+/// A cell that could not be read.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct BadCell {
+    pub(super) row: usize,
+    column: usize,
+    /// Whether it should be a number or a date; otherwise it is an unknown category.
+    pub(super) is_numeric: bool,
+    flaw: &'static str,
+}
+
+impl BadCell {
+    pub(super) fn in_words(self, sheet: &Sheet) -> String {
+        format!("{} {}", quoted(sheet, self.row, self.column), self.flaw)
+    }
+}
+
+fn quoted(sheet: &Sheet, row: usize, column: usize) -> String {
+    let cell: String = sheet.cell(row, column).chars().take(MAX_QUOTED).collect();
+    format!("`{}` in `{}`", shown(&cell), shown(&sheet.names()[column]))
+}
+
+impl<'a> Encoder<'a> {
+    /// Finds the columns by name, or by position if the table has exactly the inputs and no header.
+    pub(super) fn new(
+        sheet: &'a Sheet,
+        inputs: &'a [Column],
+        hints: &Hints,
+    ) -> Result<Self, DataError> {
+        let sources = Column::by_source(inputs);
+        let is_in_order =
+            sheet.header().is_none() && sources.clone().count() == sheet.names().len();
+        let mut columns = Vec::new();
+        for (at, source) in sources.enumerate() {
+            // All parts of a date have one order, and finding it takes a pass over the column.
+            let mut known_order = None;
+            for inputs in Column::grouped(source) {
+                let name = inputs[0].name.trim_end();
+                // A table may also give the parts of a date themselves.
+                let date =
+                    if sheet.find(name).is_none() { Column::date_part(inputs) } else { None };
+                let name = date.map_or(name, |(column, _)| column);
+                let column = if is_in_order { at } else { sheet.column(name)? };
+                let kind = match (date, &inputs[0].text) {
+                    (Some(date @ (_, part)), _) => {
+                        let order = match known_order {
+                            Some(order) => order,
+                            None => date_order(sheet, column, date, hints)?,
+                        };
+                        known_order = Some(order);
+                        Kind::Date(part.in_order(order))
+                    }
+                    (None, Some(_)) if inputs[0].is_free_text() => Kind::FreeText,
+                    (None, Some(_)) => Kind::Categories(Categories::of(inputs)),
+                    (None, None) => Kind::Numbers(Scale::of(sheet, column, inputs, hints)),
+                };
+                columns.push(EncodedColumn { column, inputs, kind });
+            }
+        }
+        Ok(Self { sheet, columns })
+    }
+
+    /// An encoder for other rows of the file.
+    pub(super) fn for_block(&self, sheet: &'a Sheet) -> Self {
+        Self { sheet, columns: self.columns.clone() }
+    }
+
+    pub(super) fn sheet(&self) -> &Sheet {
+        self.sheet
+    }
+
+    /// Remarks on columns that are spelt in another way than in training.
+    pub(super) fn remarks(&self) -> impl Iterator<Item = String> {
+        self.columns.iter().filter_map(|EncodedColumn { column, kind, .. }| {
+            let Kind::Numbers(scale) = kind else { return None };
+            scale.remark(&self.sheet.names()[*column])
+        })
+    }
+
+    /// Whether a row ends before the last input.
+    pub(super) fn is_short(&self, row: usize) -> bool {
+        let width = self.sheet.width(row);
+        self.columns.iter().any(|encoded| encoded.column >= width)
+    }
+
+    /// The cells of a row that are free text.
+    pub(super) fn texts(&self, row: usize) -> impl Iterator<Item = &'a str> {
+        let columns = self.columns.iter().filter(|encoded| matches!(encoded.kind, Kind::FreeText));
+        columns.map(move |encoded| self.sheet.text(row, encoded.column))
+    }
+
+    /// Appends the inputs of a row, a byte each.
+    pub(super) fn encode(&self, row: usize, bytes: &mut Vec<u8>, mut report: impl FnMut(BadCell)) {
+        let mut reported = None;
+        for &EncodedColumn { column, inputs, ref kind } in &self.columns {
+            let (is_read, flaw) = match kind {
+                Kind::Numbers(scale) => {
+                    let number = self.sheet.number(row, column).map(|number| scale.apply(number));
+                    Column::push_number(inputs, number, bytes);
+                    (number.is_some(), "is not a number")
+                }
+                Kind::Date(part) => {
+                    let number = part.read(self.sheet.cell(row, column));
+                    Column::push_number(inputs, number.flatten(), bytes);
+                    (number.is_some(), "is not a date")
+                }
+                Kind::FreeText => {
+                    Column::push_number(inputs, None, bytes);
+                    continue;
+                }
+                Kind::Categories(categories) => {
+                    let start = bytes.len();
+                    let found = self.category(row, column, inputs, categories);
+                    bytes.extend(&categories.absent);
+                    if let Some(at) = found {
+                        bytes[start + at] = inputs[at].byte(Some(1.0));
+                    }
+                    (found.is_some(), "was rare or not seen in training")
+                }
+            };
+            if !is_read
+                && !self.sheet.text(row, column).is_empty()
+                && reported.replace(column) != Some(column)
+            {
+                let is_numeric = inputs[0].text.is_none();
+                report(BadCell { row, column, is_numeric, flaw });
+            }
+        }
+    }
+
+    /// Describes the numbers of a row that are far from those of the training.
+    pub(super) fn outliers(&self, row: usize) -> impl Iterator<Item = String> {
+        self.columns.iter().filter_map(move |&EncodedColumn { column, inputs, ref kind }| {
+            let Kind::Numbers(scale) = kind else { return None };
+            let number = scale.apply(self.sheet.number(row, column)?);
+            let range = Column::exceeded_range(inputs, number)?;
+            let cell = quoted(self.sheet, row, column);
+            Some(format!("{cell} is unlike the training rows ({range}), so the answer is a guess"))
+        })
+    }
+
+    /// Describes the values in these rows that the inputs cannot tell apart, those of the most rows first.
+    pub(super) fn lost_values(&self, rows: &[usize]) -> impl Iterator<Item = String> {
+        let sheet = self.sheet;
+        let mut lost = Vec::new();
+        for &EncodedColumn { column, inputs, ref kind } in &self.columns {
+            let rows = rows.iter().copied();
+            lost.push(match kind {
+                Kind::Numbers(scale) => clipped(
+                    inputs,
+                    rows.filter_map(|row| Some(scale.apply(sheet.number(row, column)?))),
+                ),
+                Kind::Date(part) => {
+                    clipped(inputs, rows.filter_map(|row| part.read(sheet.cell(row, column))?))
+                }
+                Kind::FreeText => continue,
+                Kind::Categories(known) => {
+                    let rows =
+                        rows.filter(|row| self.category(*row, column, inputs, known).is_none());
+                    unknown_categories(inputs, rows.map(|row| sheet.text(row, column)))
+                }
+            });
+        }
+
+        lost.retain(|values| values.rows > 0);
+        lost.sort_by_key(|values| Reverse(values.rows));
+        lost.into_iter()
+            .map(|LostValues { rows, text }| format!("{text} in {}", counted(rows, "row")))
+    }
+
+    /// The category of a cell. Without an exact match, case is ignored and 2.0 equals 2.
+    fn category(
+        &self,
+        row: usize,
+        column: usize,
+        inputs: &[Column],
+        known: &Categories,
+    ) -> Option<usize> {
+        let text = self.sheet.text(row, column);
+        let found = known.exact.get(text).or_else(|| known.folded.get(&folded(text)));
+        found.copied().or_else(|| {
+            let number = self.sheet.number(row, column)?;
+            inputs.iter().position(|input| {
+                input.text.as_ref().and_then(|category| category.parse().ok()) == Some(number)
+            })
+        })
+    }
+}
+
+struct LostValues {
+    rows: usize,
+    text: String,
+}
+
+fn clipped(inputs: &[Column], numbers: impl Iterator<Item = f64>) -> LostValues {
+    let (low, high) = Column::training_range(inputs).into_inner();
+    let margin = CLIPPED * (high - low);
+    let rows = numbers.filter(|number| !(low - margin..=high + margin).contains(number)).count();
+    let name = shown(inputs[0].name.trim_end());
+    let range = Column::range_in_words(inputs).unwrap_or_default();
+    LostValues { rows, text: format!("new values of `{name}` (clipped to the range {range})") }
+}
+
+fn unknown_categories<'a>(inputs: &[Column], cells: impl Iterator<Item = &'a str>) -> LostValues {
+    let counts = count_filled(cells);
+    let mut texts: Vec<&str> = counts.keys().copied().collect();
+    texts.sort_by_cached_key(|text| (Reverse(counts[text]), *text));
+    let texts: Vec<String> =
+        texts.iter().map(|text| text.chars().take(MAX_QUOTED).collect()).collect();
+    let text =
+        format!("unknown categories of `{}` ({})", shown(&inputs[0].name), listed_names(&texts));
+    LostValues { rows: counts.values().sum(), text }
+}
+
+impl Categories {
+    fn of(inputs: &[Column]) -> Self {
+        // In reverse, so that the first of equal keys wins.
+        let texts = inputs.iter().enumerate().rev();
+        let texts = texts.map(|(at, input)| (input.text.clone().unwrap_or_default(), at));
+        Self {
+            folded: texts.clone().map(|(text, at)| (folded(&text), at)).collect(),
+            exact: texts.collect(),
+            absent: inputs.iter().map(|input| input.byte(Some(0.0))).collect(),
+        }
+    }
+}
+
+/// Rows that a thread encodes at a time, and the bytes of all threads.
+const BATCH: usize = 512;
+const MAX_BYTES: usize = 2 << 20;
+
+/// Encodes the rows of a set, and counts their odd cells and short rows.
+#[derive(Default)]
+pub(super) struct Flaws {
+    odd_cells: Tally,
+    first_odd_cell: String,
+    short_rows: Tally,
+}
+
+impl Flaws {
+    /// How many rows of this width [`Flaws::encode`] should get.
+    pub(super) fn rows_at_a_time(width: usize) -> usize {
+        MAX_BYTES.div_ceil(width)
+    }
+
+    /// The inputs of these rows, one after the other.
+    pub(super) fn encode(
+        &mut self,
+        encoder: &Encoder<'_>,
+        rows: &[usize],
+        width: usize,
+    ) -> Vec<u8> {
+        let batches = Vec::from_iter(rows.chunks(BATCH));
+        let encoded = threads::map(
+            batches.len(),
+            rows.len() * width,
+            |at| Self::encode_batch(encoder, batches[at]),
+            &mut |_| {},
+        );
+
+        let mut all = Vec::with_capacity(rows.len() * width);
+        for (flaws, bytes) in encoded {
+            all.extend(bytes);
+            self.short_rows.add(flaws.short_rows);
+            if self.odd_cells.add(flaws.odd_cells) {
+                self.first_odd_cell = flaws.first_odd_cell;
+            }
+        }
+        all
+    }
+
+    fn encode_batch(encoder: &Encoder<'_>, rows: &[usize]) -> (Self, Vec<u8>) {
+        let sheet = encoder.sheet();
+        let mut flaws = Self::default();
+        let mut bytes = Vec::new();
+        for &row in rows {
+            flaws.short_rows.add(Tally::of(encoder.is_short(row).then(|| sheet.line(row))));
+            encoder.encode(row, &mut bytes, |odd| {
+                if odd.is_numeric && flaws.odd_cells.add(Tally::of([sheet.line(row)])) {
+                    flaws.first_odd_cell = odd.in_words(sheet);
+                }
+            });
+        }
+        (flaws, bytes)
+    }
+
+    pub(super) fn remarks(&self) -> impl Iterator<Item = Remark> {
+        let odd = self
+            .odd_cells
+            .in_words("odd cell", "treated as missing")
+            .map(|cells| format!("{cells}: {}", self.first_odd_cell));
+        others(
+            odd.into_iter()
+                .chain(self.short_rows.in_words("short row", "filled with missing values")),
+        )
+    }
+}

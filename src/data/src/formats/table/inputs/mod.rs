@@ -1,0 +1,367 @@
+//! Classifies columns as numbers, dates, categories, free text or unusable, and fits their inputs.
+
+pub(super) mod free_text;
+pub(super) mod roles;
+pub(super) mod spelling;
+pub(super) mod target_leakage;
+pub(super) mod text_columns;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use super::{
+    identifiers::is_row_id,
+    rows::{LabelledRows, Unused},
+    sheet::Sheet,
+};
+use crate::{
+    column::{Column, Distribution, dates::DatePart, json},
+    error::DataError,
+    limits::{self, MAX_PIXELS, threads},
+    source::hints::Hints,
+    summary::counted,
+    text::{folded, thousands},
+};
+
+/// Inputs of one column, at most.
+const MAX_RAMPS: usize = 48;
+const MAX_CATEGORIES: usize = 256;
+
+/// Detail is given up until the inputs fit a spec, and all rows take no more memory than this.
+const MAX_JSON_BYTES: usize = 48 << 10;
+const MAX_ENCODED_BYTES: usize = 256 << 20;
+
+/// So many inputs are always allowed. Their rows lie on disk, if they are that many.
+const MIN_INPUTS: usize = 80;
+
+/// Rows that quantiles come from, and cells that show whether a column holds dates.
+const MAX_SAMPLED: usize = 100_000;
+const MAX_DATES: usize = 2000;
+
+/// Different numbers that may still be categories, as in 0, 1, 2, `3+`.
+const FEW_NUMBERS: usize = 10;
+
+/// A column is numeric if it has this many numbers per text cell.
+const RARE_TEXTS: usize = 20;
+
+/// What is made of a column, or why it has no inputs.
+type Fitted<T> = Result<Vec<T>, &'static str>;
+
+const EMPTY: &str = "empty";
+const CONSTANT: &str = "always the same";
+const VARIED: &str = "too many different texts";
+const PHRASES: &str = "too many different phrases, which --text COLUMN would read";
+
+/// Fits the inputs on `rows`. Also returns the columns that are left out. `watch` gets the columns done.
+pub(super) fn fit(
+    table: &LabelledRows,
+    group: Option<usize>,
+    texts: &[String],
+    rows: &[usize],
+    hints: &Hints,
+    watch: &mut dyn FnMut(usize),
+) -> Result<(Vec<Column>, Unused), DataError> {
+    let sheet = &table.sheet;
+    let label = table.column;
+    let ignored = hints.ignored.iter().map(|name| sheet.column(name));
+    let mut unused = table.unused.clone();
+    unused.extend(group.map(|column| (column, "it names groups of rows")));
+    for column in ignored {
+        unused.insert(column?, "--ignore");
+    }
+
+    if !hints.is_detailed {
+        return each_column(
+            sheet,
+            label,
+            &unused,
+            |column| standardised(sheet, column, rows),
+            watch,
+        );
+    }
+
+    let sample = Sample::of(rows);
+    let (mut profiles, unused) = each_column(
+        sheet,
+        label,
+        &unused,
+        |column| match &sheet.names()[column] {
+            name if texts.contains(name) => Ok(vec![Profile::FreeText { name: name.clone() }]),
+            _ => profiles(sheet, column, &sample, hints),
+        },
+        watch,
+    )?;
+
+    profiles.sort_by_key(|profile| matches!(profile, Profile::FreeText { .. }));
+    let count = if sheet.is_sample() { sheet.all_rows() } else { rows.len() };
+    let ramps = (count.isqrt() / 4).clamp(2, MAX_RAMPS);
+    let mut detail = Detail { ramps, categories: MAX_CATEGORIES };
+    loop {
+        let inputs: Vec<Column> =
+            profiles.iter().flat_map(|profile| profile.inputs(detail)).collect();
+        let fits = inputs.len() <= MIN_INPUTS.max(MAX_ENCODED_BYTES / count.max(1))
+            && json::max_len(&inputs) <= MAX_JSON_BYTES;
+        if fits || (detail.ramps < 2 && detail.categories <= FEW_TEXTS / 4) {
+            return Ok((inputs, unused));
+        }
+        let categories = (detail.categories * 3 / 4).max(FEW_TEXTS / 4);
+        detail = Detail { ramps: detail.ramps * 3 / 4, categories };
+    }
+}
+
+/// Fits all columns but the label and the `unused` ones, and names those that are left out.
+fn each_column<T: Send + Sync>(
+    sheet: &Sheet,
+    label: usize,
+    unused: &Unused,
+    fit: impl Fn(usize) -> Fitted<T> + Sync,
+    watch: &mut dyn FnMut(usize),
+) -> Result<(Vec<T>, Unused), DataError> {
+    let mut inputs = Vec::new();
+    let mut left = Unused::new();
+    let columns = sheet.names().len();
+    let of_column = |column: usize| match unused.get(&column) {
+        _ if column == label => Ok(Vec::new()),
+        Some(reason) => Err(*reason),
+        None if sheet.cells(column).all(str::is_empty) => Err(EMPTY),
+        None => fit(column),
+    };
+    let all = threads::map(columns, columns * sheet.rows(), of_column, watch);
+    for (column, fitted) in all.into_iter().enumerate() {
+        match fitted {
+            // A trailing separator does not start a column.
+            Err(EMPTY) if sheet.header().is_none_or(|header| header[column].is_empty()) => {}
+            Ok(found) => inputs.extend(found),
+            Err(reason) => drop(left.insert(column, reason)),
+        }
+    }
+
+    if inputs.is_empty() {
+        let remark =
+            roles::left_out(sheet, &left).unwrap_or_else(|| "the texts are not read".to_owned());
+        let reason = format!(
+            "nothing to learn from ({remark}); add a column of numbers or categories, or name one with --text"
+        );
+        return Err(sheet.error_at(None, None, reason));
+    }
+    Ok((inputs, left))
+}
+
+/// The numbers in these rows; `None` for a column of texts.
+fn numbers(sheet: &Sheet, column: usize, rows: &[usize]) -> Option<Fitted<f64>> {
+    if !holds_numbers(sheet, column) {
+        return None;
+    }
+    if is_row_id(sheet, column) {
+        return Some(Err("it only numbers the rows"));
+    }
+    Some(Ok(rows.iter().filter_map(|&row| sheet.number(row, column)).collect()))
+}
+
+/// The training rows that profiles are made from. Those that are read in bulk are in the order of the file, which is
+/// many times faster, and has no effect on a profile.
+struct Sample<'a> {
+    by_hash: &'a [usize],
+    some: Vec<usize>,
+    /// Empty if `some` are all.
+    all: Vec<usize>,
+}
+
+impl<'a> Sample<'a> {
+    fn of(by_hash: &'a [usize]) -> Self {
+        // A prime step keeps clear of the order of the classes.
+        let step =
+            [1, 3, 7].into_iter().find(|step| by_hash.len() <= step * MAX_SAMPLED).unwrap_or(11);
+        let mut some: Vec<usize> = by_hash.iter().copied().step_by(step).collect();
+        let mut all = if step > 1 { by_hash.to_vec() } else { Vec::new() };
+        some.sort_unstable();
+        all.sort_unstable();
+        Self { by_hash, some, all }
+    }
+}
+
+/// One profile for numbers or categories, and one for each part of a date that varies.
+fn profiles(sheet: &Sheet, column: usize, rows: &Sample<'_>, hints: &Hints) -> Fitted<Profile> {
+    let name = &sheet.names()[column];
+    if let Some(found) = numbers(sheet, column, &rows.some) {
+        let mut found = found?;
+        // The rows that were not sampled may have the extremes.
+        let all = rows.all.iter().filter_map(|&row| sheet.number(row, column));
+        let ranges = all.map(|number| [number, number]);
+        let extremes = ranges.reduce(|[least, most], [low, high]| [least.min(low), most.max(high)]);
+        found.extend(extremes.into_iter().flatten());
+        let profile = Profile::of_numbers(&Column::name_for_numbers(name), found);
+        return profile.map(|profile| vec![profile]).ok_or(CONSTANT);
+    }
+
+    let texts = rows.some.iter().map(|&row| sheet.text(row, column));
+    let first =
+        rows.by_hash.iter().map(|&row| sheet.text(row, column)).filter(|text| !text.is_empty());
+    let first: Vec<&str> = first.take(MAX_DATES).collect();
+    let Some(parts) = DatePart::all_of(&first, hints.date_order) else {
+        return Profile::of_texts(name, texts).map(|profile| vec![profile]).map_err(|reason| {
+            let wording = free_text::Wording::new(first.iter().copied());
+            if wording.is_some_and(|wording| wording.is_varied) { PHRASES } else { reason }
+        });
+    };
+
+    let mut profiles = Vec::new();
+    for part in parts {
+        let numbers = texts.clone().filter_map(|text| part.read(text).flatten());
+        profiles.extend(Profile::of_numbers(&part.name(name), numbers.collect()));
+    }
+    if profiles.is_empty() { Err(CONSTANT) } else { Ok(profiles) }
+}
+
+/// One input for numbers, or one for each of a few categories.
+fn standardised(sheet: &Sheet, column: usize, rows: &[usize]) -> Fitted<Column> {
+    let name = &sheet.names()[column];
+    if let Some(numbers) = numbers(sheet, column, rows) {
+        return Column::of(name, None, &numbers?).map(|column| vec![column]).ok_or(CONSTANT);
+    }
+    let texts: BTreeSet<&str> = rows.iter().map(|&row| sheet.text(row, column)).collect();
+    if texts.len() > FEW_TEXTS || texts.len() * 2 > rows.len() {
+        return Err(VARIED);
+    }
+    let mut inputs = Vec::new();
+    for text in texts {
+        let indicator = rows.iter().map(|&row| f64::from(sheet.text(row, column) == text));
+        inputs.extend(Column::of(name, Some(text), &Vec::from_iter(indicator)));
+    }
+    if inputs.is_empty() { Err(CONSTANT) } else { Ok(inputs) }
+}
+
+/// Whether a column is one of numbers, perhaps with odd cells, judged by all its rows.
+fn holds_numbers(sheet: &Sheet, column: usize) -> bool {
+    let numbers = (0..sheet.rows()).filter(|&row| sheet.number(row, column).is_some());
+    let odd = (0..sheet.rows())
+        .filter(|&row| sheet.number(row, column).is_none() && !sheet.text(row, column).is_empty());
+    let count = numbers.clone().count();
+    if odd.clone().nth(count / RARE_TEXTS).is_none() {
+        return true;
+    }
+    if count == 0 {
+        return false;
+    }
+    // Limits of detection, such as `<0.1` and `<0.2`, count as one text.
+    let text = |row: usize| sheet.cell(row, column).split(['<', '>', '≤', '≥']).next();
+    let numbers = numbers.map(text).collect::<BTreeSet<_>>().len();
+    let odd = odd.map(text).collect::<BTreeSet<_>>().len();
+    numbers > FEW_NUMBERS.min(sheet.rows() / 2) && numbers > 3 * odd
+}
+
+/// Checks that a set with this many rows and inputs is within the limits.
+pub(super) fn check_size(sheet: &Sheet, inputs: usize, rows: usize) -> Result<(), DataError> {
+    if inputs > MAX_PIXELS {
+        let inputs = counted(inputs, "input");
+        let most = thousands(MAX_PIXELS as u64);
+        let reason = format!("{inputs}, where the limit is {most}; use fewer columns");
+        return Err(sheet.error_at(None, None, reason));
+    }
+    limits::set_bytes(rows, inputs)
+        .map(drop)
+        .map_err(|limit| sheet.error_at(None, None, limit.to_string()))
+}
+
+/// With more different texts, only those that are frequent enough to be learnt are kept.
+const FEW_TEXTS: usize = 64;
+const MIN_ROWS: usize = 5;
+
+/// Longer texts are no categories.
+const MAX_TEXT_BYTES: usize = 200;
+
+/// How many inputs a column may have.
+#[derive(Clone, Copy, Debug)]
+struct Detail {
+    /// With fewer than two, numbers are standardised.
+    ramps: usize,
+    categories: usize,
+}
+
+/// What a column holds, and the inputs that keep most of it.
+#[derive(Debug)]
+enum Profile {
+    Numbers {
+        standardised: Column,
+        distribution: Distribution,
+    },
+    /// The most frequent come first.
+    Categories {
+        name: String,
+        texts: Vec<String>,
+    },
+    FreeText {
+        name: String,
+    },
+}
+
+/// Texts that differ only in case.
+#[derive(Default)]
+struct Category<'a> {
+    rows: usize,
+    /// The most frequent spelling, and the rows that have it.
+    spelling: &'a str,
+    rows_so_spelt: usize,
+}
+
+impl Profile {
+    /// `None` for a constant.
+    fn of_numbers(name: &str, mut numbers: Vec<f64>) -> Option<Self> {
+        // Sums must not depend on the order of the rows.
+        numbers.sort_unstable_by(f64::total_cmp);
+        let standardised = Column::of(name, None, &numbers)?;
+        Some(Self::Numbers { standardised, distribution: Distribution::of(numbers)? })
+    }
+
+    /// Texts that differ only in case are one category, under its most frequent spelling.
+    fn of_texts<'a>(
+        name: &str,
+        texts: impl Iterator<Item = &'a str>,
+    ) -> Result<Self, &'static str> {
+        let mut spellings = HashMap::<&str, usize>::new();
+        let mut rows = 0;
+        for text in texts {
+            *spellings.entry(text).or_default() += 1;
+            rows += 1;
+        }
+
+        let mut merged = BTreeMap::<String, Category<'_>>::new();
+        for (text, count) in spellings {
+            let category = merged.entry(folded(text)).or_default();
+            category.rows += count;
+            if (count, text) > (category.rows_so_spelt, category.spelling) {
+                category.spelling = text;
+                category.rows_so_spelt = count;
+            }
+        }
+
+        if merged.len() < 2 {
+            return Err(CONSTANT);
+        }
+        let are_few = merged.len() <= FEW_TEXTS && merged.len() * 2 <= rows;
+        let mut kept = Vec::from_iter(merged.into_values());
+        kept.retain(|category| {
+            (are_few || category.rows >= MIN_ROWS) && category.spelling.len() <= MAX_TEXT_BYTES
+        });
+        if kept.iter().map(|category| category.rows).sum::<usize>() * 10 < rows {
+            return Err(VARIED);
+        }
+        kept.sort_by_key(|category| std::cmp::Reverse(category.rows));
+        let texts = kept.into_iter().map(|category| category.spelling.to_owned()).collect();
+        Ok(Self::Categories { name: name.to_owned(), texts })
+    }
+
+    fn inputs(&self, detail: Detail) -> Vec<Column> {
+        match self {
+            Self::Numbers { standardised, .. } if detail.ramps < 2 => vec![standardised.clone()],
+            Self::Numbers { standardised, distribution } => {
+                distribution.ramps(&standardised.name, detail.ramps)
+            }
+            Self::FreeText { name } => vec![Column::placeholder(name)],
+            Self::Categories { name, texts } => {
+                let mut kept: Vec<_> = texts.iter().take(detail.categories).collect();
+                kept.sort();
+                kept.into_iter().map(|text| Column::indicator(name, text)).collect()
+            }
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! The formats of tables. Each becomes the records that the equal CSV file has.
+//!
+//! Rule: a format is recognised by the content of a file, never by its name.
+
+mod arff;
+mod grid;
+mod json;
+pub(super) mod long_file;
+mod named_lines;
+mod orange;
+mod parquet_rows;
+pub(super) mod table_file;
+mod workbook;
+
+use std::{collections::BTreeSet, path::Path};
+
+use super::dialect::{
+    self,
+    parsed::{Expected, Parsed, check_counts},
+};
+use crate::{
+    contents::names::is_arff,
+    error::{DataError, unreadable},
+    formats::parquet::is_parquet,
+    limits::memory,
+    source::reading::Watch,
+};
+use table_file::Joiner;
+use table_file::{Content, Table};
+
+/// How many times its size a file takes in memory while it is parsed.
+const WORKBOOK_GROWTH: u64 = 16;
+const TEXT_GROWTH: u64 = 3;
+
+/// All shards of a table, in memory.
+pub(super) fn parse_table(
+    table: &Table,
+    expected: &Expected,
+    watch: &mut Watch<'_>,
+) -> Result<Parsed, DataError> {
+    let first = table.first();
+    let mut all = parse(first.path(), first.content()?, expected, watch)?;
+    let mut joiner = Joiner::new(&all);
+    for file in &table.shards()[1..] {
+        joiner.begin_shard();
+        joiner.append(
+            &mut all,
+            parse(file.path(), file.content()?, expected, &mut |_, _| {})?,
+            file.path(),
+        )?;
+    }
+    Ok(all)
+}
+
+pub(super) fn parse(
+    file: &Path,
+    content: Content,
+    expected: &Expected,
+    watch: &mut Watch<'_>,
+) -> Result<Parsed, DataError> {
+    let bytes = match content {
+        Content::Workbook(bytes) => {
+            require_memory(file, bytes.len(), WORKBOOK_GROWTH)?;
+            return workbook::parse(file, &bytes, expected, watch);
+        }
+        Content::Other(bytes) if is_parquet(&bytes) => {
+            return parquet_rows::parse(file, bytes, watch);
+        }
+        Content::Other(bytes) => bytes,
+    };
+
+    let (text, remark) = dialect::decode(file, &bytes, expected)?;
+    let is_only_csv = !expected.behaviour.reads_more_table_formats;
+    let mut parsed = if !is_only_csv && json::is_json(&text) {
+        require_memory(file, text.len(), TEXT_GROWTH)?;
+        json::parse(file, &text, expected, watch)?
+    } else if !is_only_csv && is_arff(&text) {
+        require_memory(file, text.len(), 2 * TEXT_GROWTH)?;
+        arff::parse(file, &text, expected, watch)?
+    } else if expected.behaviour.reads_fasttext && named_lines::is_fasttext(&text) {
+        check_counts(file, text.lines().count(), 0)?;
+        require_memory(file, text.len(), TEXT_GROWTH)?;
+        named_lines::parse_fasttext(&text)
+    } else {
+        let (records, syntax) = dialect::split(file, &text, expected, watch)?;
+        match orange::Header::of(&records, syntax.separator) {
+            Some(header) if !is_only_csv => header.parse(&records, &BTreeSet::new(), expected),
+            _ if expected.is_list && !b",;|\t".contains(&syntax.separator) => {
+                named_lines::parse(&text, expected.task)
+            }
+            _ => dialect::arrange(records, syntax.width, syntax.separator, expected),
+        }
+    };
+    parsed.remarks.splice(..0, remark);
+    Ok(parsed)
+}
+
+fn require_memory(file: &Path, bytes: usize, factor: u64) -> Result<(), DataError> {
+    memory::require(bytes as u64 * factor).map_err(unreadable(file))
+}
+
+#[cfg(test)]
+mod tests;
