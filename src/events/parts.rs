@@ -1,4 +1,4 @@
-//! Structs inside events. The same compatibility rule applies.
+//! The types inside events. As in events, fields may be added, but none may change.
 
 use std::fmt;
 
@@ -146,8 +146,6 @@ pub struct JobState {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stage: Option<Stage>,
 }
-
-// FOLDED: The stages from files to an evaluated model.
 
 /// The stages of a job, in their order. A job leaves out those that it does not need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

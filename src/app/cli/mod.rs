@@ -422,8 +422,6 @@ pub struct SimArgs {
     pub(crate) keep: KeepArgs,
 }
 
-// FOLDED: The flags of the commands that bring ffp2p to a machine, and remove its traces.
-
 /// `ffp2p invite`
 #[derive(Args, Clone, Debug)]
 pub struct InviteArgs {
@@ -450,8 +448,6 @@ pub struct ForgetArgs {
     #[arg(long)]
     pub(crate) projects: bool,
 }
-
-// FOLDED: The flags of the commands for projects and their page.
 
 /// `ffp2p open`
 #[derive(Args, Clone, Debug)]

@@ -194,8 +194,6 @@ pub(super) fn parse_name(text: &str) -> Result<String, String> {
     ))
 }
 
-// FOLDED: A repeated `--target`. The released flag holds one column, so several become `--label-columns`.
-
 const TARGET: &str = "--target";
 
 // For `eval` and `verify`. A doc comment here would replace the help of those commands.
@@ -213,6 +211,8 @@ pub(crate) struct RepeatedTarget {
 }
 
 /// The arguments of a command line, with a repeated `--target` spelt so that it can be parsed.
+///
+/// The released flag holds one column, so several become `--label-columns`.
 #[doc(hidden)]
 #[must_use]
 pub fn with_label_columns(mut arguments: Vec<OsString>) -> Vec<OsString> {

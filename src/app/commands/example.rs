@@ -1,4 +1,6 @@
 //! `ffp2p example`: writes pictures with which to try the commands for photos.
+//!
+//! Each is a drawing of a blood smear. Its class is the number of lobes in the nucleus of its white cell.
 
 use std::{f32::consts::TAU, fs, io, path::Path};
 
@@ -56,8 +58,6 @@ fn write(folder: &Path) -> io::Result<()> {
     }
     fs::remove_dir(unfinished)
 }
-
-// FOLDED: Drawings of a blood smear. The class is the number of lobes in the nucleus of its white cell.
 
 const SIDE: usize = 80;
 const CLASSES: [(&str, usize); 4] =

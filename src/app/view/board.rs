@@ -175,8 +175,7 @@ fn cut_to(rows: usize, mut lines: Vec<String>) -> Vec<String> {
     lines
 }
 
-// FOLDED: The board without details: one progress line, and below it the task or the machines.
-
+/// The board without details: one progress line, and below it the task or the machines.
 #[derive(Debug, Default)]
 pub(crate) struct Compact {
     /// What is waited for or fetched, before the run.

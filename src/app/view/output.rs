@@ -1,4 +1,4 @@
-//! Writes to standard output.
+//! Writes results to standard output, and errors and remarks to standard error.
 //!
 //! Rule: text from a file or a peer reaches a terminal only through [`escaped`]. A closed pipe is not an error.
 
@@ -68,12 +68,10 @@ pub(super) fn escaped(text: &str) -> Cow<'_, str> {
     Cow::Owned(safe)
 }
 
-// FOLDED: Errors and remarks on standard error: labelled in a terminal, and after the program's name otherwise.
-
 const PREFIX: &str = "ffp2p: ";
 const REMARK_PREFIX: &str = "note: ";
 
-/// Writes `lines` to a terminal, and `plain` to anything else.
+/// Writes `lines` if standard error is a terminal, and otherwise `plain` after the program's name.
 fn write(mut to: impl Write, plain: &str, lines: &[StatusLine]) {
     let text = match is_capable(&Term::stderr()) {
         true => lines.iter().map(StatusLine::render_for_stderr).collect(),

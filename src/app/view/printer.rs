@@ -1,4 +1,6 @@
 //! The thread that prints events: sentences above the board, or plain lines with a summary every few seconds.
+//!
+//! Rule: never query the cursor. Reading the answer swallows typed input and stops a background job.
 
 use std::{
     mem::take,
@@ -206,13 +208,10 @@ impl Printer {
     }
 }
 
-// FOLDED: Draws the board with `indicatif`, below the lines that scroll.
-// FOLDED: Rule: never query the cursor. Reading the answer swallows typed input and stops a background job.
-
 /// Rows that the board's text leaves free: the latest scrolling line and the cursor.
 const RESERVED_ROWS: usize = 2;
 
-/// The part of the terminal that is redrawn.
+/// The part of the terminal that is redrawn: the board, which `indicatif` draws below the lines that scroll.
 #[derive(Debug, Default)]
 pub(super) struct Terminal {
     /// The board on the screen, with its text as the message.
@@ -273,14 +272,13 @@ fn new_bar() -> ProgressBar {
     ProgressBar::with_draw_target(Some(100), target).with_style(style)
 }
 
-// FOLDED: Thins out the epoch lines of long runs. The last epoch is always printed.
-
 /// Every epoch up to this one gets a line; later only round ones do: 30, 40, ... 100, 200, ...
 const ALL_UNTIL: u64 = 20;
 
 /// After this many seconds without a line, any epoch gets one.
 const QUIET: f64 = 30.0;
 
+/// Thins out the epoch lines of long runs. The last epoch is always printed.
 #[derive(Debug, Default)]
 pub(super) struct Epochs {
     latest: u64,

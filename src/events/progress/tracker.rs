@@ -1,4 +1,4 @@
-//! The sink that follows a job through its stages and its run, and keeps its gauge.
+//! The sink that follows a job through its stages and its run, keeps its gauge, and says when the job is late.
 
 use std::{
     mem::replace,
@@ -184,14 +184,13 @@ impl EventSink for Tracker<'_> {
     }
 }
 
-// FOLDED: Notices when a job will miss its `--time`. All times are seconds since its start.
-
 /// A delay counts once it exceeds this share of the time, and has lasted for [`PATIENCE`] of it.
 const TOLERANCE: f64 = 0.15;
 const PATIENCE: f64 = 0.05;
 const MIN_PATIENCE: f64 = 5.0;
 const MAX_PATIENCE: f64 = 120.0;
 
+/// Notices when a job will miss its `--time`. All times are seconds since its start.
 #[derive(Debug)]
 pub(super) struct Deadline {
     asked: f64,

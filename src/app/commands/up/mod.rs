@@ -219,10 +219,10 @@ async fn watch(
     }
 }
 
-// FOLDED: Keeps the page of a finished run alive for a person who is trying its model.
-
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// Keeps the page of a finished run alive for a person who is trying its model.
+///
 /// Returns when no browser has the page open, or on Ctrl-C. A script never waits.
 async fn serve(site: &Site, signals: &Signals) {
     if !layout::is_terminal() || !site.is_watched() || signals.was_stopped() {

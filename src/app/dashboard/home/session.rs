@@ -213,8 +213,7 @@ impl Session {
     }
 }
 
-// FOLDED: What the page's server needs to know of the command that started it.
-
+/// What the page's server needs to know of the command that started it.
 #[derive(Clone, Debug)]
 pub(crate) struct Host {
     /// The network flags for the processes that train.

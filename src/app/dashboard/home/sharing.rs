@@ -1,4 +1,5 @@
 //! The one process of the page, which trains a project or shares it, and the changes between the two.
+//! It also lists who has fetched what was shared.
 //!
 //! Rule: a project is open to the network only through [`Trainer::share`], or for the machines of its invitation. That
 //! lasts for one run, and any change to the examples ends it. So does the end of the invitation that began it.
@@ -227,11 +228,10 @@ impl Trainer {
     }
 }
 
-// FOLDED: Who has fetched a project's data or its model. The list is in the project's folder, so it outlasts the sharing.
-
-/// A further entry replaces the oldest.
+/// The length of the list of fetches. A further entry replaces the oldest.
 const MAX_FETCHES: usize = 512;
 
+/// A machine has fetched a project's data or its model.
 #[derive(Debug, Deserialize, Serialize)]
 pub(super) struct Fetch {
     by: String,
@@ -241,11 +241,12 @@ pub(super) struct Fetch {
     at: u64,
 }
 
+/// The list of fetches is in the project's folder, so it outlasts the sharing.
 fn path(project: &Project) -> PathBuf {
     project.path().join("fetched.json")
 }
 
-/// The latest first.
+/// Who has fetched from the project, the latest first.
 pub(super) fn fetches(project: &Project) -> Vec<Fetch> {
     serde_json::from_slice(&fs::read(path(project)).unwrap_or_default()).unwrap_or_default()
 }

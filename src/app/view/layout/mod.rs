@@ -1,4 +1,4 @@
-//! The layout for terminals: labelled lines and tables.
+//! The layout for terminals: labelled lines, progress bars and tables.
 //!
 //! Rule: it escapes what it is given. Pipes never get its output, because scripts read theirs.
 
@@ -99,8 +99,6 @@ impl StatusLine {
         format!("{:>LABEL$}{:GAP$}{text}\n", style.fg(self.colour).bold().apply_to(&self.label), "")
     }
 }
-
-// FOLDED: The progress bar.
 
 /// Columns of the bar in a progress line. A narrow terminal gives it a quarter of its own.
 const WIDTH: usize = 20;

@@ -1,4 +1,6 @@
 //! An open invitation: its link, who has come, and what its machines are told.
+//!
+//! Rule: it is on disk only until the user ends the invitation, and counts only for a day.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -327,15 +329,13 @@ pub(super) fn in_words(error: &ProjectError) -> String {
     text.clone()
 }
 
-// FOLDED: What opens an invitation again after a restart, under the same addresses.
-// FOLDED: Rule: it is on disk only until the user ends the invitation, and counts only for a day.
-
-/// Who starts ffp2p later than this has forgotten the invitation.
+/// A saved invitation that is older is not opened again: its host has forgotten it.
 const MAX_AGE: Duration = Duration::from_secs(24 * 3600);
 
 /// The letters of the address that people type.
 pub(super) const CODE_LENGTH: usize = 6;
 
+/// What opens an invitation again after a restart, under the same addresses.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(super) struct SavedInvitation {
     pub(super) project_id: String,
