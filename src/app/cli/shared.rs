@@ -194,7 +194,7 @@ pub(super) fn parse_name(text: &str) -> Result<String, String> {
     ))
 }
 
-const TARGET: &str = "--target";
+const TARGET_FLAG: &str = "--target";
 
 // For `eval` and `verify`. A doc comment here would replace the help of those commands.
 #[derive(Args, Clone, Debug)]
@@ -217,7 +217,7 @@ pub(crate) struct RepeatedTarget {
 #[must_use]
 pub fn with_label_columns(mut arguments: Vec<OsString>) -> Vec<OsString> {
     let renamed = |argument: &OsString| {
-        let rest = argument.to_str()?.strip_prefix(TARGET)?;
+        let rest = argument.to_str()?.strip_prefix(TARGET_FLAG)?;
         (rest.is_empty() || rest.starts_with('='))
             .then(|| OsString::from(format!("--label-columns{rest}")))
     };

@@ -72,7 +72,7 @@ const PREFIX: &str = "ffp2p: ";
 const REMARK_PREFIX: &str = "note: ";
 
 /// Writes `lines` if standard error is a terminal, and otherwise `plain` after the program's name.
-fn write(mut to: impl Write, plain: &str, lines: &[StatusLine]) {
+fn write_labelled(mut to: impl Write, plain: &str, lines: &[StatusLine]) {
     let text = match is_capable(&Term::stderr()) {
         true => lines.iter().map(StatusLine::render_for_stderr).collect(),
         false => format!("{PREFIX}{}\n", escaped(plain)),
@@ -83,7 +83,7 @@ fn write(mut to: impl Write, plain: &str, lines: &[StatusLine]) {
 
 /// Prints an error or a warning on standard error.
 pub fn complain(text: &str) {
-    write(std::io::stderr(), text, &[StatusLine::warning("Warning", text)]);
+    write_labelled(std::io::stderr(), text, &[StatusLine::warning("Warning", text)]);
 }
 
 /// Says why the command ends.
@@ -92,12 +92,12 @@ pub(crate) fn report(plain: &str, lines: &[StatusLine]) {
     if is_capable(&Term::stderr()) {
         let _ = Term::stderr().clear_line();
     }
-    write(std::io::stderr(), plain, lines);
+    write_labelled(std::io::stderr(), plain, lines);
 }
 
 /// Prints something that is no error, above the board if there is one.
 pub(crate) fn remark(text: &str) {
-    write(Log, &format!("{REMARK_PREFIX}{text}"), &[StatusLine::note(text)]);
+    write_labelled(Log, &format!("{REMARK_PREFIX}{text}"), &[StatusLine::note(text)]);
 }
 
 /// Whether another `ffp2p` wrote this line with [`complain`] or [`remark`].

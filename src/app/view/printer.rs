@@ -213,7 +213,7 @@ const RESERVED_ROWS: usize = 2;
 
 /// The part of the terminal that is redrawn: the board, which `indicatif` draws below the lines that scroll.
 #[derive(Debug, Default)]
-pub(super) struct Terminal {
+struct Terminal {
     /// The board on the screen, with its text as the message.
     bar: Option<ProgressBar>,
     /// The width that it was drawn for.
@@ -222,11 +222,7 @@ pub(super) struct Terminal {
 
 impl Terminal {
     /// Prints `scrolling`, and below it the lines that `board` gives for so many columns and rows.
-    pub(super) fn draw(
-        &mut self,
-        scrolling: &str,
-        board: impl FnOnce(usize, usize) -> Vec<String>,
-    ) {
+    fn draw(&mut self, scrolling: &str, board: impl FnOnce(usize, usize) -> Vec<String>) {
         let (rows, columns) = Term::stdout().size();
         self.resize(columns.into());
         let rows = usize::from(rows).saturating_sub(RESERVED_ROWS);
@@ -245,7 +241,7 @@ impl Terminal {
     }
 
     /// Leaves the board on the screen. The next one is drawn below it.
-    pub(super) fn detach(&mut self) {
+    fn detach(&mut self) {
         if let Some(bar) = self.bar.take() {
             bar.set_draw_target(ProgressDrawTarget::hidden());
         }
@@ -273,14 +269,14 @@ fn new_bar() -> ProgressBar {
 }
 
 /// Every epoch up to this one gets a line; later only round ones do: 30, 40, ... 100, 200, ...
-const ALL_UNTIL: u64 = 20;
+const ALL_EPOCHS_UNTIL: u64 = 20;
 
 /// After this many seconds without a line, any epoch gets one.
-const QUIET: f64 = 30.0;
+const MAX_EPOCH_SILENCE: f64 = 30.0;
 
 /// Thins out the epoch lines of long runs. The last epoch is always printed.
 #[derive(Debug, Default)]
-pub(super) struct Epochs {
+struct Epochs {
     latest: u64,
     /// The line of the latest epoch, if it was left out.
     held: Option<String>,
@@ -290,16 +286,16 @@ pub(super) struct Epochs {
 
 impl Epochs {
     /// The text about epochs to print for an event at `now` seconds.
-    pub(super) fn apply(&mut self, event: &Event, now: f64) -> Option<String> {
+    fn apply(&mut self, event: &Event, now: f64) -> Option<String> {
         if matches!(event, Event::Saved { .. } | Event::Done { .. } | Event::Stopped(_)) {
             return self.finish();
         }
         let EpochScore { epoch, .. } = EpochScore::of_event(event)?;
         let line = sentence(event)?;
-        let is_round = epoch <= ALL_UNTIL || epoch.is_multiple_of(10u64.pow(epoch.ilog10()));
+        let is_round = epoch <= ALL_EPOCHS_UNTIL || epoch.is_multiple_of(10u64.pow(epoch.ilog10()));
         // Machines score at the same time, so epochs may come out of order.
         let is_latest = epoch >= self.latest;
-        let is_due = self.is_over || self.printed_at.is_none_or(|at| now - at >= QUIET);
+        let is_due = self.is_over || self.printed_at.is_none_or(|at| now - at >= MAX_EPOCH_SILENCE);
         let is_printed = is_round || (is_latest && is_due);
         if is_latest {
             self.latest = epoch;
@@ -307,20 +303,20 @@ impl Epochs {
         }
         is_printed.then(|| match (self.printed_at.replace(now), event) {
             (None, Event::Eval { goodness_accuracy, .. }) => {
-                format!("{}\n{line}", legend(goodness_accuracy.is_some()))
+                format!("{}\n{line}", epoch_legend(goodness_accuracy.is_some()))
             }
             _ => line,
         })
     }
 
     /// The line of the last epoch, unless it was printed.
-    pub(super) fn finish(&mut self) -> Option<String> {
+    fn finish(&mut self) -> Option<String> {
         self.is_over = true;
         self.held.take()
     }
 }
 
-fn legend(has_goodness: bool) -> String {
+fn epoch_legend(has_goodness: bool) -> String {
     let second = match has_goodness {
         true => r#""goodness" that of trying each label in turn"#,
         false => r#""last layer" that of its last layer alone"#,
@@ -423,6 +419,6 @@ pub(super) mod tests {
         assert_eq!(lines[29..], ["epoch 203: softmax 85.00 % of 20 test samples"]);
         assert_eq!(lines.concat().matches("accuracy").count(), 1);
         assert_eq!(printed(200, 0.1).len(), 29);
-        assert_eq!(printed(50, QUIET).len(), 50);
+        assert_eq!(printed(50, MAX_EPOCH_SILENCE).len(), 50);
     }
 }

@@ -185,7 +185,7 @@ impl EventSink for Tracker<'_> {
 }
 
 /// A delay counts once it exceeds this share of the time, and has lasted for [`PATIENCE`] of it.
-const TOLERANCE: f64 = 0.15;
+const DELAY_TOLERANCE: f64 = 0.15;
 const PATIENCE: f64 = 0.05;
 const MIN_PATIENCE: f64 = 5.0;
 const MAX_PATIENCE: f64 = 120.0;
@@ -207,7 +207,7 @@ impl Deadline {
     /// The note that is due, given the time that is `left`.
     pub(super) fn check(&mut self, now: f64, left: f64) -> Option<String> {
         let end = now + left;
-        let is_late = end > (1.0 + TOLERANCE) * self.promised;
+        let is_late = end > (1.0 + DELAY_TOLERANCE) * self.promised;
         self.late_since = is_late.then(|| self.late_since.unwrap_or(now));
         self.late_since.take_if(|since| {
             now - *since >= (PATIENCE * self.asked).clamp(MIN_PATIENCE, MAX_PATIENCE)

@@ -111,7 +111,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     let launch = Launch { args: &args, spec: flags, secret, prepared: notes.gauge().prepared() };
     runtime.block_on(watch(&launch, nodes, &signals, Box::new(notes)))?;
     if let Some(site) = site.filter(|_| !args.output.json) {
-        runtime.block_on(serve(&site, &signals));
+        runtime.block_on(serve_while_watched(&site, &signals));
     }
     Ok(())
 }
@@ -224,7 +224,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Keeps the page of a finished run alive for a person who is trying its model.
 ///
 /// Returns when no browser has the page open, or on Ctrl-C. A script never waits.
-async fn serve(site: &Site, signals: &Signals) {
+async fn serve_while_watched(site: &Site, signals: &Signals) {
     if !layout::is_terminal() || !site.is_watched() || signals.was_stopped() {
         return;
     }

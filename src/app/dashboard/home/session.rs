@@ -113,7 +113,7 @@ impl Session {
 
     /// Ends the invitation, and the sharing that it began.
     pub(super) fn end_invitation(&self) {
-        open_invitation::forget(&self.projects);
+        open_invitation::forget_saved(&self.projects);
         self.replace_invitation(None);
         self.trainer().end_invited_sharing();
     }

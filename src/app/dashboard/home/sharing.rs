@@ -242,13 +242,13 @@ pub(super) struct Fetch {
 }
 
 /// The list of fetches is in the project's folder, so it outlasts the sharing.
-fn path(project: &Project) -> PathBuf {
+fn fetches_path(project: &Project) -> PathBuf {
     project.path().join("fetched.json")
 }
 
 /// Who has fetched from the project, the latest first.
 pub(super) fn fetches(project: &Project) -> Vec<Fetch> {
-    serde_json::from_slice(&fs::read(path(project)).unwrap_or_default()).unwrap_or_default()
+    serde_json::from_slice(&fs::read(fetches_path(project)).unwrap_or_default()).unwrap_or_default()
 }
 
 /// Adds a line of `ffp2p join --json` to the list, if it is a `fetched` event.
@@ -265,7 +265,7 @@ pub(super) fn note_fetch(project: &Project, line: &str) {
     all.insert(0, Fetch { at, ..fetch });
     all.truncate(MAX_FETCHES);
     let json = serde_json::json!(all).to_string();
-    if let Err(error) = atomic_file::replace(&path(project), json.as_bytes()) {
+    if let Err(error) = atomic_file::replace(&fetches_path(project), json.as_bytes()) {
         tracing::warn!(%error, "a machine that fetched the project is not listed");
     }
 }

@@ -101,7 +101,7 @@ impl StatusLine {
 }
 
 /// Columns of the bar in a progress line. A narrow terminal gives it a quarter of its own.
-const WIDTH: usize = 20;
+const BAR_WIDTH: usize = 20;
 
 pub(crate) fn bar(percent: u64, width: usize) -> String {
     let filled = percent.min(100) as usize * width / 100;
@@ -119,7 +119,7 @@ pub(crate) fn progress_line(
     figures: &[String],
     columns: usize,
 ) -> String {
-    let bar = bar(percent, WIDTH.min(columns / 4));
+    let bar = bar(percent, BAR_WIDTH.min(columns / 4));
     let mut text = format!("{bar} {percent:3} %");
     for figure in figures {
         if MARGIN + measure_text_width(&text) + GAP + measure_text_width(figure) < columns {

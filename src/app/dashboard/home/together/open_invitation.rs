@@ -330,7 +330,7 @@ pub(super) fn in_words(error: &ProjectError) -> String {
 }
 
 /// A saved invitation that is older is not opened again: its host has forgotten it.
-const MAX_AGE: Duration = Duration::from_secs(24 * 3600);
+const MAX_SAVED_AGE: Duration = Duration::from_secs(24 * 3600);
 
 /// The letters of the address that people type.
 pub(super) const CODE_LENGTH: usize = 6;
@@ -350,7 +350,7 @@ pub(super) struct SavedInvitation {
     began: SystemTime,
 }
 
-fn path(projects: &Projects) -> PathBuf {
+fn saved_path(projects: &Projects) -> PathBuf {
     projects.path().join(".invitation")
 }
 
@@ -367,22 +367,22 @@ impl SavedInvitation {
     }
 
     pub(super) fn load(projects: &Projects) -> Option<Self> {
-        let saved: Self = serde_json::from_slice(&fs::read(path(projects)).ok()?).ok()?;
+        let saved: Self = serde_json::from_slice(&fs::read(saved_path(projects)).ok()?).ok()?;
         let is_whole = saved.token.len() == PASSWORD_LENGTH && saved.code.len() == CODE_LENGTH;
-        (is_whole && saved.began.elapsed().is_ok_and(|age| age < MAX_AGE)).then_some(saved)
+        (is_whole && saved.began.elapsed().is_ok_and(|age| age < MAX_SAVED_AGE)).then_some(saved)
     }
 
     /// If that fails, the invitation only ends with ffp2p.
     pub(super) fn save(&self, projects: &Projects) {
         let json = serde_json::to_vec(self).unwrap_or_default();
-        if let Err(error) = replace_private(&path(projects), &json) {
+        if let Err(error) = replace_private(&saved_path(projects), &json) {
             tracing::warn!(%error, "the invitation will not outlive a restart");
-            forget(projects);
+            forget_saved(projects);
         }
     }
 }
 
-pub(in crate::app::dashboard::home) fn forget(projects: &Projects) {
+pub(in crate::app::dashboard::home) fn forget_saved(projects: &Projects) {
     // There may be none.
-    let _ = fs::remove_file(path(projects));
+    let _ = fs::remove_file(saved_path(projects));
 }
