@@ -23,8 +23,7 @@ impl Awake {
         // On Windows the request belongs to the thread that made it.
         let holder = thread::Builder::new().spawn(move || {
             // The error says that the sender has gone.
-            let wait = || _ = released.recv();
-            if let Err(error) = hold(reason, wait) {
+            if let Err(error) = hold(reason, || _ = released.recv()) {
                 tracing::debug!(%error, "the computer may go to sleep");
             }
         });
@@ -75,6 +74,7 @@ fn hold(reason: &'static str, wait: impl FnOnce()) -> std::io::Result<()> {
         // The tool of another desktop is missing, or has no effect.
         thread::Builder::new().spawn(move || drop(run(program, &args, input)))?;
     }
+
     let why = format!("--why={reason}");
     // Not `idle`, which keeps some desktops from locking the screen.
     let exit_code =
@@ -95,6 +95,7 @@ fn hold(reason: &'static str, wait: impl FnOnce()) -> std::io::Result<()> {
             });
         }
     })?;
+
     wait();
     Ok(())
 }
@@ -108,8 +109,10 @@ pub(crate) fn stay_awake_while_busy() {
             thread::sleep(POLL_INTERVAL);
             polls_left =
                 if take_is_busy() { IDLE_POLLS } else { u32::saturating_sub(polls_left, 1) };
-            if awake.is_some() != (polls_left > 0) {
-                awake = (polls_left > 0).then(|| Awake::new("training"));
+            if polls_left == 0 {
+                awake = None;
+            } else if awake.is_none() {
+                awake = Some(Awake::new("training"));
             }
         }
     });

@@ -30,6 +30,7 @@ impl ChildProcess {
         let mut process = Self { child: command.spawn()?, output_ended };
         let stdout = process.child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
         let stderr = process.child.stderr.take().ok_or(io::ErrorKind::BrokenPipe)?;
+
         let errors = thread::Builder::new().spawn(move || read_errors(stderr))?;
         thread::Builder::new().spawn(move || {
             read_output(stdout, errors);

@@ -157,7 +157,7 @@ impl DataNotes {
     /// Tells the first reading. The pixels of a preview are not what the run trains on.
     pub(crate) fn begin(&self, sink: &mut dyn EventSink, data: &Data, is_preview: bool) {
         let mut told = self.0.lock();
-        let Some(found) = data.found().filter(|_| told.is_none()) else { return };
+        let (None, Some(found)) = (&*told, data.found()) else { return };
         let found = Note::new(if is_preview { data.found_without_size() } else { found });
         let found = found.headline(Topic::Data, data_in_short(data, is_preview));
         note(sink, with_headlines(found, data.remarks()));

@@ -88,19 +88,19 @@ impl NetworkArgs {
     /// These values as flags for another process, without the secret.
     pub(crate) fn to_flags(&self) -> Vec<OsString> {
         let Self { listen, peer, swarm, no_mdns, rendezvous, secret: _, allow } = self;
-        let texts = [("--listen", listen), ("--peer", peer), ("--swarm", &vec![swarm.clone()])];
-        let texts = texts
-            .iter()
-            .flat_map(|(flag, values)| values.iter().map(move |value| format!("{flag}={value}")));
-        let texts = texts.chain(no_mdns.then(|| "--no-mdns".to_owned())).map(OsString::from);
-        let paths = [("--rendezvous", rendezvous), ("--allow", allow)].into_iter();
-        texts
-            .chain(
-                paths
-                    .filter_map(|(flag, path)| Some([flag.into(), path.clone()?.into()]))
-                    .flatten(),
-            )
-            .collect()
+        let mut flags = Vec::new();
+        flags.extend(listen.iter().map(|at| format!("--listen={at}").into()));
+        flags.extend(peer.iter().map(|at| format!("--peer={at}").into()));
+        flags.push(format!("--swarm={swarm}").into());
+        if *no_mdns {
+            flags.push("--no-mdns".into());
+        }
+        for (flag, path) in [("--rendezvous", rendezvous), ("--allow", allow)] {
+            if let Some(path) = path {
+                flags.extend([flag.into(), path.into()]);
+            }
+        }
+        flags
     }
 }
 
@@ -139,14 +139,13 @@ impl KeepArgs {
     pub fn to_flags(&self) -> Vec<String> {
         let Self { replicas, silence, batch_space, copy_space, audit } = self;
         let audit = if *audit == AUDIT_ALL { "all".to_owned() } else { audit.to_string() };
-        let flags = [
+        vec![
             format!("--replicas={replicas}"),
             format!("--silence={silence}"),
             format!("--batch-space={batch_space}"),
             format!("--copy-space={copy_space}"),
             format!("--audit={audit}"),
-        ];
-        flags.into()
+        ]
     }
 }
 
@@ -216,19 +215,22 @@ pub(crate) struct RepeatedTarget {
 #[doc(hidden)]
 #[must_use]
 pub fn with_label_columns(mut arguments: Vec<OsString>) -> Vec<OsString> {
-    let renamed = |argument: &OsString| {
-        let rest = argument.to_str()?.strip_prefix(TARGET_FLAG)?;
-        (rest.is_empty() || rest.starts_with('='))
-            .then(|| OsString::from(format!("--label-columns{rest}")))
-    };
     let end = arguments.iter().position(|argument| argument == "--").unwrap_or(arguments.len());
     let flags = &mut arguments[..end];
-    if flags.iter().filter_map(renamed).count() > 1 {
+    if flags.iter().filter_map(as_label_columns).count() > 1 {
         for flag in flags {
-            *flag = renamed(flag).unwrap_or_else(|| flag.clone());
+            if let Some(renamed) = as_label_columns(flag) {
+                *flag = renamed;
+            }
         }
     }
     arguments
+}
+
+/// `None` unless the argument is a `--target`.
+fn as_label_columns(argument: &OsString) -> Option<OsString> {
+    let rest = argument.to_str()?.strip_prefix(TARGET_FLAG)?;
+    (rest.is_empty() || rest.starts_with('=')).then(|| format!("--label-columns{rest}").into())
 }
 
 #[cfg(test)]

@@ -42,6 +42,7 @@ pub(super) fn run(args: BenchArgs) -> Result<(), CommandError> {
         .map(|threads| critical_path(&run, threads.into(), rounds))
         .transpose()
         .map_err(TrainError::from)?;
+
     if args.json {
         line(&report(&run.spec, threads, &cost, speedup).to_json());
     } else {
@@ -63,9 +64,10 @@ fn report(
 ) -> Report {
     let layers = 0..spec.network.depth();
     let cells = layers.flat_map(|layer| PHASES.map(|(phase, name)| (layer, phase, name)));
-    let phases = cells.map(|(layer, phase, name)| {
-        let seconds = spent(cost, layer, phase);
-        PhaseCost { layer, phase: name, thread_seconds: seconds }
+    let phases = cells.map(|(layer, phase, name)| PhaseCost {
+        layer,
+        phase: name,
+        thread_seconds: spent(cost, layer, phase),
     });
     let batches = cost.activation_batches.iter().map(|batch| BatchCost {
         bytes: batch.bytes,
@@ -73,6 +75,7 @@ fn report(
         decode_seconds: batch.decode,
     });
     let batches: Vec<_> = batches.collect();
+
     Report::Bench {
         layers: spec.network.layers.clone(),
         products: spec.network.layers.products(),
@@ -80,8 +83,8 @@ fn report(
         batch_size: spec.network.batch_size,
         threads,
         samples_per_second: spec.network.batch_size as f64 / cost.step,
-        gflops: cost.operations as f64 / cost.step / 1e9,
-        products_gflops: cost.operations as f64 / cost.products / 1e9,
+        gflops: gflops(cost, cost.step),
+        products_gflops: gflops(cost, cost.products),
         ratio: cost.ratio(),
         step_seconds: cost.step,
         input_seconds: cost.input,
@@ -93,6 +96,11 @@ fn report(
     }
 }
 
+/// The speed at which the operations of a step take `seconds`.
+fn gflops(cost: &StepCost, seconds: f64) -> f64 {
+    cost.operations as f64 / seconds / 1e9
+}
+
 /// Thread-seconds spent in a phase of a layer.
 fn spent(cost: &StepCost, layer: usize, phase: Phase) -> f64 {
     let timings = cost.phases.iter().filter(|timed| (timed.layer, timed.phase) == (layer, phase));
@@ -101,23 +109,23 @@ fn spent(cost: &StepCost, layer: usize, phase: Phase) -> f64 {
 
 fn table(spec: &Spec, threads: usize, cost: &StepCost) {
     let ms = 1e3;
-    let gflops = |seconds: f64| cost.operations as f64 / seconds / 1e9;
     let layers = &spec.network.layers;
     let batch = spec.network.batch_size;
     line(&format!("layers {layers}, {batch} samples a step, threads {threads}"));
     if layers.products() == Precision::I8 {
         line(&format!("integer products, kernel {}", super::shared::kernel::describe()));
     }
+
     line(&format!(
         "whole step     {:8.3} ms {:7.1} GFLOP/s {:9.1} samples/s",
         cost.step * ms,
-        gflops(cost.step),
+        gflops(cost, cost.step),
         batch as f64 / cost.step
     ));
     line(&format!(
         "float products {:8.3} ms {:7.1} GFLOP/s",
         cost.products * ms,
-        gflops(cost.products)
+        gflops(cost, cost.products)
     ));
     line(&format!("ratio          {:8.3}", cost.ratio()));
     match peak_memory() {
@@ -125,13 +133,14 @@ fn table(spec: &Spec, threads: usize, cost: &StepCost) {
         None => line("peak memory    unknown on this system"),
     }
     line(&format!("images, labels {:8.3} ms a step", cost.input * ms));
+
     let names: Vec<_> = PHASES.iter().map(|(_, name)| format!("{name:>14}")).collect();
     line(&format!("{:18}{}", "ms a thread", names.concat()));
     for layer in 0..spec.network.depth() {
-        let of = |(phase, _)| format!("{:14.3}", spent(cost, layer, phase) * ms);
-        let cells: Vec<_> = PHASES.map(of).into();
+        let cells = PHASES.map(|(phase, _)| format!("{:14.3}", spent(cost, layer, phase) * ms));
         line(&format!("layer {layer:<12}{}", cells.concat()));
     }
+
     for (layer, batch) in cost.activation_batches.iter().enumerate() {
         line(&format!(
             "an activation batch of layer {layer} is {:.2} MB: {:.3} ms to encode, {:.3} ms to decode",

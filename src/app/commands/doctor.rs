@@ -53,8 +53,11 @@ pub(super) fn run(args: DoctorArgs) -> Result<(), CommandError> {
     Ok(())
 }
 
+fn row(title: &str, text: String) {
+    layout::field(title, TITLE_WIDTH, &text);
+}
+
 fn print(diagnosis: &Diagnosis, machine: &str) {
-    let row = |title: &str, text: String| layout::field(title, TITLE_WIDTH, &text);
     row(if layout::is_terminal() { "machine" } else { "this machine" }, machine.to_owned());
     row("rounding", describe_rounding());
     row("kernel", super::shared::kernel::describe());
@@ -75,20 +78,25 @@ fn print(diagnosis: &Diagnosis, machine: &str) {
     for peer in &diagnosis.report.unreached {
         row("not reached", peer.to_string());
     }
+
     line("");
     if diagnosis.findings.is_empty() {
         line("nothing keeps nodes apart here");
     }
     for finding in &diagnosis.findings {
-        match layout::is_terminal() {
-            true => StatusLine::warning("Found", finding.to_string()).print(),
-            false => line(&format!("found: {finding}")),
+        if layout::is_terminal() {
+            StatusLine::warning("Found", finding.to_string()).print();
+        } else {
+            line(&format!("found: {finding}"));
         }
     }
+
     if diagnosis.findings.iter().any(Finding::is_firewall) {
         line("\nto open the ports:");
-        let own = std::env::current_exe().ok().filter(|_| cfg!(windows));
-        let program = own.map_or_else(|| PROGRAM.to_owned(), |path| path.display().to_string());
+        let program = match std::env::current_exe() {
+            Ok(path) if cfg!(windows) => path.display().to_string(),
+            _ => PROGRAM.to_owned(),
+        };
         for (system, how) in FIREWALLS {
             line(&format!("  {system}: {}", how.replace(PROGRAM, &program)));
         }
@@ -128,13 +136,17 @@ fn describe_neighbour(neighbour: &Neighbour) -> String {
     format!("{} at {at}, {run}; {came}, {port}, {heard}", met.name)
 }
 
-fn report(diagnosis: &Diagnosis, machine: String) -> Report {
-    let echo = |echo: &Echo| match echo {
+fn echo_in_report(echo: &Echo) -> String {
+    match echo {
         Echo::Heard => "heard".to_owned(),
         Echo::Silent => "silent".to_owned(),
         Echo::Failed(why) => why.clone(),
-    };
-    let [ipv4, ipv6] = diagnosis.multicast.each_ref().map(|family| family.as_ref().map(echo));
+    }
+}
+
+fn report(diagnosis: &Diagnosis, machine: String) -> Report {
+    let [ipv4, ipv6] =
+        diagnosis.multicast.each_ref().map(|family| family.as_ref().map(echo_in_report));
     let interfaces = diagnosis.interfaces.iter().map(|interface| report_parts::Interface {
         name: interface.name.clone(),
         address: interface.ip.to_string(),
@@ -151,8 +163,11 @@ fn report(diagnosis: &Diagnosis, machine: String) -> Report {
     let unreached = diagnosis.report.unreached.iter().map(|peer| {
         peer.tried.iter().cloned().map(|(at, why)| report_parts::Tried { at, why }).collect()
     });
-    let finding =
-        |found: &Finding| report_parts::Finding { cause: found.code(), text: found.to_string() };
+    let findings = diagnosis
+        .findings
+        .iter()
+        .map(|found| report_parts::Finding { cause: found.code(), text: found.to_string() });
+
     Report::Doctor {
         machine,
         rounding: Rounding::measured().to_string(),
@@ -166,6 +181,6 @@ fn report(diagnosis: &Diagnosis, machine: String) -> Report {
             .map(|(folder, _)| folder.display().to_string()),
         met: met.collect(),
         unreached: unreached.collect(),
-        findings: diagnosis.findings.iter().map(finding).collect(),
+        findings: findings.collect(),
     }
 }

@@ -30,6 +30,7 @@ pub(super) fn run(ExampleArgs { folder }: &ExampleArgs) -> Result<(), CommandErr
         return Err(refused("it is not empty".to_owned()));
     }
     write(folder).map_err(|error| refused(error.to_string()))?;
+
     let pictures: usize = SPLITS.iter().map(|(_, each)| each * CLASSES.len()).sum();
     field(
         "saved",
@@ -53,6 +54,7 @@ fn write(folder: &Path) -> io::Result<()> {
             }
         }
     }
+
     for (split, _) in SPLITS {
         atomic_file::rename(unfinished.join(split), folder.join(split))?;
     }
@@ -114,8 +116,10 @@ fn smear(lobes: usize, random: &mut Stream) -> Vec<Disc> {
             discs.push(Disc::new([random.unit(), random.unit()], radius, colour, random));
         }
     }
+
     let [x, y] = [random.unit(), random.unit()].map(|share| 0.25 + 0.5 * share);
     discs.push(Disc::new([x, y], 0.25, WHITE_CELL, random));
+
     let turn = random.unit();
     // All nuclei have about the same area.
     let radius = 0.02 + 0.11 / (lobes as f32).sqrt();
@@ -131,7 +135,10 @@ fn smear(lobes: usize, random: &mut Stream) -> Vec<Disc> {
 /// The red, green and blue planes of one picture.
 fn draw(lobes: usize, random: &mut Stream) -> Vec<u8> {
     let mut pixels = vec![PLASMA; SIDE * SIDE];
-    smear(lobes, random).iter().for_each(|disc| disc.paint(&mut pixels));
+    for disc in smear(lobes, random) {
+        disc.paint(&mut pixels);
+    }
+
     let planes = (0..3).flat_map(|channel| pixels.iter().map(move |pixel| pixel[channel]));
     planes.map(|value| (value + NOISE * random.normal()) as u8).collect()
 }

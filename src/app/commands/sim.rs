@@ -47,11 +47,13 @@ pub(super) fn run(args: SimArgs) -> Result<(), CommandError> {
     if !(0.0..=MAX_PER_HOUR).contains(&args.churn) {
         return Err(usage("churn", args.churn, format!("choose 0 to {MAX_PER_HOUR} an hour")));
     }
+
     let (run, quick_model) = prepare_to_simulate(args.spec.clone(), args.gflops.is_empty())?;
     let simulation = simulation(&args, &run)?;
     if !args.json {
         print_header(&simulation, &args);
     }
+
     let start = Start::new(&run, quick_model.as_ref(), &simulation);
     let start = if args.warm { start.with_cached_weights() } else { start };
     let (found, stalled) = print_rows(&simulation, start, &nodes, &args)?;
@@ -79,12 +81,12 @@ fn remedy(args: &SimArgs, run: &Run, found: &[Prediction], limit: usize) -> Opti
     let nodes = found.iter().map(|row| row.nodes).find(|nodes| *nodes > limit)?;
     let best =
         found.iter().filter(|row| row.nodes <= nodes).map(Prediction::speed_up).fold(0.0, f64::max);
-    let gain = |changed: &Run| {
+    let changes = helpful_changes(run, &Change::ALL, |changed: &Run| {
         let speed_up =
             simulation(args, changed).ok()?.predict_on(nodes, medium(args)).ok()?.speed_up();
         (speed_up >= best * (1.0 + MIN_GAIN_PERCENT / 100.0)).then_some(speed_up)
-    };
-    helpful_changes(run, &Change::ALL, gain)
+    });
+    changes
         .map(|(_, flag, speed_up)| Remedy { flag, nodes, speed_up })
         .max_by(|one, other| one.speed_up.total_cmp(&other.speed_up))
 }
@@ -103,7 +105,7 @@ fn print_rows(
             Ok(next) => {
                 let job = start.before(&next, simulation);
                 line(&if as_json { report(&next, job).to_json() } else { row(&next, job) });
-                if let Some(newcomer) = next.newcomer.filter(|_| !as_json) {
+                if !as_json && let Some(newcomer) = next.newcomer {
                     line(&newcomer_line(newcomer));
                 }
                 found.push(next);
@@ -152,6 +154,7 @@ fn machines(args: &SimArgs, run: &Run) -> Result<(CostModel, Vec<f64>), CommandE
     if !args.gflops.is_empty() {
         return Ok((CostModel::default_for(network, run.data.is_drawn()), args.gflops.clone()));
     }
+
     let threads = thread_count(args.threads, 1)?;
     let pool = Pool::new(threads);
     let began = Instant::now();
@@ -159,6 +162,7 @@ fn machines(args: &SimArgs, run: &Run) -> Result<(CostModel, Vec<f64>), CommandE
         run.data.train(threads);
     }
     let drawing = began.elapsed().as_secs_f64() / f64::from(run.data.shape().train);
+
     let cost = pool.inside(|| bench::step(run, threads, ROUNDS, &pool));
     let cost = cost.map_err(TrainError::from)?;
     let (costs, gflops) = CostModel::measured(network, &cost, drawing);
@@ -241,15 +245,21 @@ fn print_conclusion(found: &[Prediction], stalled: bool, remedy: Option<&Remedy>
     if found.len() + usize::from(stalled) < 2 {
         return;
     }
-    let last = found.last().filter(|_| stalled).map(|row| row.nodes);
-    let stops = scaling_limit(found).or(last);
-    let report = Report::Pays {
-        until_nodes: stops,
-        margin_percent: MIN_GAIN_PERCENT,
-        remedy: remedy.cloned(),
-    };
+
+    let mut stops = scaling_limit(found);
+    if stalled && stops.is_none() {
+        stops = found.last().map(|row| row.nodes);
+    }
+    if as_json {
+        let report = Report::Pays {
+            until_nodes: stops,
+            margin_percent: MIN_GAIN_PERCENT,
+            remedy: remedy.cloned(),
+        };
+        return line(&report.to_json());
+    }
+
     line(&match stops {
-        _ if as_json => report.to_json(),
         Some(nodes) => format!(
             "It stops paying at {nodes} nodes: from there, twice as many gain less than {MIN_GAIN_PERCENT} %."
         ),
@@ -257,7 +267,7 @@ fn print_conclusion(found: &[Prediction], stalled: bool, remedy: Option<&Remedy>
             "It pays up to the last line: twice as many always gain {MIN_GAIN_PERCENT} % or more."
         ),
     });
-    if let Some(Remedy { flag, nodes, speed_up }) = remedy.filter(|_| !as_json) {
+    if let Some(Remedy { flag, nodes, speed_up }) = remedy {
         line(&format!(
             "With {flag}, {nodes} nodes reach {speed_up:.2}. That changes the model, so check its accuracy."
         ));
@@ -266,12 +276,13 @@ fn print_conclusion(found: &[Prediction], stalled: bool, remedy: Option<&Remedy>
 
 /// The first node count at which doubling gains too little, judged by the next row.
 fn scaling_limit(found: &[Prediction]) -> Option<usize> {
-    let gains_enough = |fewer: &Prediction, more: &Prediction| {
+    for (fewer, more) in found.iter().zip(found.iter().skip(1)) {
         let doublings = (more.nodes as f64 / fewer.nodes as f64).log2();
         let gain = (more.speed_up() / fewer.speed_up()).powf(1.0 / doublings);
-        gain >= 1.0 + MIN_GAIN_PERCENT / 100.0
-    };
-    let mut neighbours = found.iter().zip(found.iter().skip(1));
-    let (limit, _) = neighbours.find(|(fewer, more)| !gains_enough(fewer, more))?;
-    Some(limit.nodes)
+        let is_enough = gain >= 1.0 + MIN_GAIN_PERCENT / 100.0;
+        if !is_enough {
+            return Some(fewer.nodes);
+        }
+    }
+    None
 }

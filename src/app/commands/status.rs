@@ -78,6 +78,7 @@ pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
                 return Ok(());
             }
         };
+
         description::aim(&mut network, run.id);
         let spec = run.spec()?;
         let observer = Observer::listen(spec, network, listen_time()).await?;
@@ -90,6 +91,7 @@ pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
             snapshot: observer.snapshot(),
             data,
         };
+
         if layout::is_wanted(args.json, args.verbose) {
             status.print_tables();
         } else {
@@ -112,18 +114,26 @@ struct Outline {
 impl Outline {
     fn from_preparation(job: &Preparation) -> Self {
         let helpers = Vec::from_iter(job.helpers.iter().cloned());
-        let help = (!helpers.is_empty()).then(|| {
-            format!("the {} are shared with {}", job.results_noun(), listed_names(&helpers))
-        });
+        let mut notes = Vec::new();
+        if !helpers.is_empty() {
+            notes.push(format!(
+                "the {} are shared with {}",
+                job.results_noun(),
+                listed_names(&helpers)
+            ));
+        }
         let why =
             if job.is_prediction() { "it collects the answers" } else { "it prepares the data" };
-        let advice = job.machine.as_ref().map(|name| format!("{name} has to stay: {why}"));
+        if let Some(name) = &job.machine {
+            notes.push(format!("{name} has to stay: {why}"));
+        }
+
         Self {
             row: RunRow::from_preparation(job),
             stage: job.stage,
             words: job.in_words(),
             json: job.as_json(),
-            notes: help.into_iter().chain(advice).collect(),
+            notes,
         }
     }
 
@@ -144,11 +154,17 @@ impl Outline {
         } else if layout::is_wanted(args.json, args.verbose) {
             run_table([self.row]).print();
             line("");
-            self.stage.iter().for_each(|stage| StatusLine::new("Stage", stage.to_string()).print());
-            notes.for_each(|note| StatusLine::note(note).print());
+            if let Some(stage) = self.stage {
+                StatusLine::new("Stage", stage.to_string()).print();
+            }
+            for note in notes {
+                StatusLine::note(note).print();
+            }
         } else {
             line(&self.words);
-            notes.for_each(|note| line(note));
+            for note in notes {
+                line(note);
+            }
         }
     }
 }
@@ -183,19 +199,25 @@ impl Status<'_> {
 
     fn first_can_leave(&self) -> bool {
         let first = self.first().map(|peer| peer.id);
-        let others = || self.workers().filter(|peer| Some(peer.id) != first && !peer.leaving);
-        others().any(|peer| self.observer.has_data(peer.id))
-            && others().any(|peer| self.observer.has_fit_files(peer.id))
+        let others = self
+            .workers()
+            .filter(|peer| Some(peer.id) != first && !peer.leaving)
+            .collect::<Vec<_>>();
+        others.iter().any(|peer| self.observer.has_data(peer.id))
+            && others.iter().any(|peer| self.observer.has_fit_files(peer.id))
     }
 
     fn leaving_advice(&self) -> Option<String> {
         let name = self.observer.name(self.first()?.id);
         let is_training =
             self.snapshot.shards.iter().any(|shard| shard.done < self.spec.network.steps);
-        (is_training && !self.spec.run_plan().is_private()).then(|| match self.first_can_leave() {
-            true => format!("{name} can leave: another machine has all the data"),
-            false => format!("{name} has to stay until another machine has all the data"),
-        })
+        if !is_training || self.spec.run_plan().is_private() {
+            None
+        } else if self.first_can_leave() {
+            Some(format!("{name} can leave: another machine has all the data"))
+        } else {
+            Some(format!("{name} has to stay until another machine has all the data"))
+        }
     }
 
     /// The sum of the peers' own audit counts.
@@ -228,6 +250,7 @@ impl Status<'_> {
         let data = self.data;
         let samples = data.and_then(|data| data.samples);
         let typed = self.typed().into_iter().map(|flag| (flag.flag, flag.value));
+
         Report::Status {
             run: spec.run_id().to_string(),
             steps: spec.network.steps,
@@ -304,6 +327,7 @@ impl Status<'_> {
         };
         run_table([run]).print();
         line("");
+
         let mut machines =
             Table::new(["MACHINE", "STATE", "GFLOP/S", "LINK", "TRAINED"], "GFLOP/S");
         let mut notes = Vec::new();
@@ -323,12 +347,15 @@ impl Status<'_> {
         }
         machines.print();
         line("");
+
         if let Some(data) = self.data {
             StatusLine::new("Data", description::in_words(data)).print();
         }
         StatusLine::new("Layers", self.spec.network.layers.to_string()).print();
         notes.extend(self.leaving_advice());
-        notes.iter().chain(&self.around.lines).for_each(|note| StatusLine::note(note).print());
+        for note in notes.iter().chain(&self.around.lines) {
+            StatusLine::note(note).print();
+        }
     }
 
     fn details(&self) -> String {
@@ -336,6 +363,7 @@ impl Status<'_> {
         let mut lines = self.header();
         let width = self.workers().map(|peer| self.observer.name(peer.id).chars().count()).max();
         let width = width.unwrap_or(0).max("nobody".len());
+
         for peer in self.workers() {
             let role = role_of(peer);
             let name = self.observer.name(peer.id);
@@ -355,16 +383,15 @@ impl Status<'_> {
                 lines.extend(both.map(|text| format!("     {:width$}  {text}", "")));
             }
         }
+
         for shard in &snapshot.shards {
             let owner =
                 shard.owner.map_or_else(|| "nobody".to_owned(), |(id, _)| self.observer.name(id));
-            let checkpoint = shard.checkpoint.map_or_else(
-                || "no checkpoint yet".to_owned(),
-                |(step, holders)| match holders {
-                    1 => format!("checkpoint at {step}, one holder"),
-                    holders => format!("checkpoint at {step}, {holders} holders"),
-                },
-            );
+            let checkpoint = match shard.checkpoint {
+                None => "no checkpoint yet".to_owned(),
+                Some((step, 1)) => format!("checkpoint at {step}, one holder"),
+                Some((step, holders)) => format!("checkpoint at {step}, {holders} holders"),
+            };
             let number = shard.shard;
             let done = shard.done;
             let steps = spec.network.steps;
@@ -372,6 +399,7 @@ impl Status<'_> {
                 "shard {number:3}  {owner:width$}  step {done:>6}/{steps}  {checkpoint}"
             ));
         }
+
         lines.extend(self.leaving_advice());
         let Audits { checked, unchecked, probed, .. } = self.audits();
         lines.push(format!("audits of chapters: {checked} checked, {unchecked} due but not checked, {probed} checked in part"));
@@ -418,9 +446,8 @@ fn gflops(peer: &PeerView) -> f64 {
 }
 
 fn storage(kept: &Kept) -> String {
-    let megabytes = |bytes: u64| bytes as f64 / 1e6;
-    let batches = megabytes(kept.batches);
-    let checkpoints = megabytes(kept.checkpoints);
+    let batches = kept.batches as f64 / 1e6;
+    let checkpoints = kept.checkpoints as f64 / 1e6;
     let on_disk = if kept.on_disk { ", also in its store" } else { "" };
     let full = if kept.full { ", no room for more" } else { "" };
     format!("  keeps {batches:.1} MB of batches, {checkpoints:.1} MB of checkpoints{on_disk}{full}")

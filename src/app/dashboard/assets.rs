@@ -1,7 +1,8 @@
 //! The page's files, embedded in the program so that it works offline.
 
 use axum::{
-    http::header,
+    extract::Path,
+    http::{StatusCode, header},
     response::{IntoResponse, Response},
 };
 
@@ -115,6 +116,10 @@ const OTHERS: &[(&str, Asset)] = assets![
 
 pub(crate) fn named(name: &str) -> Option<Asset> {
     OTHERS.iter().find(|(known, _)| *known == name).map(|(_, asset)| *asset)
+}
+
+pub(super) async fn serve_asset(Path(name): Path<String>) -> Result<Asset, StatusCode> {
+    named(&name).ok_or(StatusCode::NOT_FOUND)
 }
 
 #[cfg(test)]

@@ -119,6 +119,7 @@ impl Lines {
             !line.is_transient || odd
         });
         self.bytes = self.all.iter().map(|line| line.text.len()).sum();
+
         // The first lines describe the run, so they stay.
         let first = (self.all.len() / 64).max(1).min(self.all.len());
         let most = MAX_LINES / 4 * 3;

@@ -44,6 +44,7 @@ impl Server {
             // A listener of our own tells handlers the address only if it is tapped.
             limit(tokio::net::TcpListener::from_std(listener)?).tap_io(|_| {})
         };
+
         let (stop, stopped) = oneshot::channel();
         let (end, ended) = sync_channel(0);
         let service = routes.into_make_service_with_connect_info::<SocketAddr>();

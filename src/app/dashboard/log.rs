@@ -53,9 +53,9 @@ impl Logged {
     /// # Errors
     /// If the file cannot be written.
     pub fn to_file(sink: Box<dyn EventSink>, path: &Path) -> Result<Self, DashboardError> {
-        let failed = |source| DashboardError::Log { path: path.to_owned(), source };
-        let file = Some(new_log(path).map_err(failed)?);
-        Ok(Self::unbounded(sink, file))
+        let file = new_log(path)
+            .map_err(|source| DashboardError::Log { path: path.to_owned(), source })?;
+        Ok(Self::unbounded(sink, Some(file)))
     }
 
     /// Only logs, after the events that `path` has already.
@@ -114,9 +114,10 @@ impl Logged {
             self.before = kept.end;
             self.bytes_left = self.bytes_left.saturating_sub(kept.len);
         }
+
         // Leaves space for the end of a long run.
         let is_left_out = self.bytes_left < MAX_KEPT_BYTES / 2 && is_transient(event);
-        if let Some(file) = self.file.as_mut().filter(|_| !is_left_out) {
+        if !is_left_out && let Some(file) = &mut self.file {
             let at = u128::from(self.before) + self.began.elapsed().as_millis();
             let line = timed(event, at, self.name.as_deref()) + "\n";
             let len = line.len() as u64;
@@ -134,8 +135,10 @@ pub(super) fn timed(event: &Event, at: u128, name: Option<&str>) -> String {
     } else {
         event.to_json()
     };
-    let name = name.filter(|_| matches!(event, Event::Ready { .. }));
-    let name = name.map_or_else(String::new, |name| format!(",\"run_name\":{}", json!(name)));
+    let name = match (event, name) {
+        (Event::Ready { .. }, Some(name)) => format!(",\"run_name\":{}", json!(name)),
+        _ => String::new(),
+    };
     let fields = json.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).unwrap_or_default();
     format!("{{\"at\":{at},{fields}{name}}}")
 }
@@ -185,10 +188,12 @@ fn open_for_append(path: &Path) -> io::Result<OpenLog> {
         file.try_clone()?
     };
     let lock = LockedFile::try_lock(lock)?;
+
     let len = file.metadata()?.len();
     let mut end = 0;
     file.seek(SeekFrom::Start(len.saturating_sub(TAIL_BYTES)))?;
     read_from(BufReader::new(&file), |_, at, _| end = end.max(at))?;
+
     file.seek(SeekFrom::End(0))?;
     if len > 0 {
         // The last line may have been cut off.

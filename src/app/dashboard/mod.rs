@@ -99,6 +99,11 @@ pub(crate) struct Site {
     url_note: Mutex<Option<String>>,
 }
 
+fn random_token() -> String {
+    // `RandomState` has random keys.
+    format!("{:016x}{:016x}", RandomState::new().hash_one(()), RandomState::new().hash_one(()))
+}
+
 impl Site {
     /// Whether a browser has the page open.
     pub(crate) fn is_watched(&self) -> bool {
@@ -109,11 +114,11 @@ impl Site {
         let listener = listen(address)?;
         let failed = |source| DashboardError::Listen { at: DEFAULT, source };
         let at = listener.local_addr().map_err(failed)?;
-        // `RandomState` has random keys.
-        let random = || RandomState::new().hash_one(());
-        let token = (!at.ip().is_loopback()).then(|| format!("{:016x}{:016x}", random(), random()));
+
+        let token = (!at.ip().is_loopback()).then(random_token);
         let query = token.as_ref().map(|token| format!("?token={token}")).unwrap_or_default();
         let token = token.map(|token| blake3::hash(token.as_bytes()));
+
         let state = Arc::new(ServerState::new(token));
         let server = Some(server::start(listener, Arc::clone(&state)).map_err(failed)?);
         let url_note = Some(format!("watch it at http://{}/{query}", ffp2p_net::lan_address(at)));
@@ -169,7 +174,9 @@ impl Dashboard {
     pub fn replay(&mut self, path: &Path) -> Result<usize, DashboardError> {
         let history = &self.state.history;
         let unreadable = read(path, |event, at, name| {
-            name.into_iter().for_each(|name| history.set_name(name));
+            if let Some(name) = name {
+                history.set_name(name);
+            }
             history.add_at(event, at.into());
             self.state.result.add(event);
         })?;
@@ -190,14 +197,15 @@ pub(crate) fn listen(address: Option<&str>) -> Result<TcpListener, DashboardErro
             .or_else(|_| given.parse::<IpAddr>().map(|ip| SocketAddr::new(ip, PORT)))
             .map_err(|_| DashboardError::Address { given: given.to_owned() })?,
     };
-    let failed = |source| DashboardError::Listen { at, source };
-    match TcpListener::bind(at) {
+
+    let listener = match TcpListener::bind(at) {
         // Another dashboard has the default port.
         Err(error) if address.is_none() && error.kind() == io::ErrorKind::AddrInUse => {
-            TcpListener::bind(SocketAddr::new(at.ip(), 0)).map_err(failed)
+            TcpListener::bind(SocketAddr::new(at.ip(), 0))
         }
-        listener => listener.map_err(failed),
-    }
+        listener => listener,
+    };
+    listener.map_err(|source| DashboardError::Listen { at, source })
 }
 
 /// The losses and accuracies in a log, as CSV.

@@ -75,6 +75,7 @@ impl Metrics {
         page.one("chapters_total", "Chapters done, of all shards.", self.chapters as f64);
         let help = "Times that work passed from one machine to another.";
         page.one("takeovers_total", help, self.takeovers as f64);
+
         let losses = self.losses.iter().map(|(shard, loss)| (shard.to_string(), *loss));
         page.all("loss", "Mean loss of a sample in the last chapter.", "shard", losses);
         let found = self.accuracies.iter().map(|(by, share)| ((*by).to_owned(), *share));
@@ -83,6 +84,7 @@ impl Metrics {
             let metrics = self.metrics.iter().map(|(metric, value)| (name_of(metric), *value));
             page.all("test_metric", "Metrics of labels or of a number.", "metric", metrics);
         }
+
         for (name, machines, help) in [
             ("received_bytes_total", &self.received, "Payload that a machine has received."),
             ("sent_bytes_total", &self.sent, "Payload that a machine has sent."),

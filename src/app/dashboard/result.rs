@@ -40,7 +40,7 @@ impl RunResult {
         self: Arc<Self>,
         answer: impl FnOnce(&Model) -> Response + Send + 'static,
     ) -> Option<Response> {
-        let work = move || {
+        let work = tokio::task::spawn_blocking(move || {
             let (id, hash) = self.named.lock().clone();
             let hash = hash?;
             let mut loaded = self.loaded.lock();
@@ -50,28 +50,28 @@ impl RunResult {
                 *loaded = (model.hash().to_string() == hash).then_some((hash, model));
             }
             loaded.as_ref().map(|(_, model)| answer(model))
-        };
-        tokio::task::spawn_blocking(work).await.ok().flatten()
+        });
+        work.await.ok().flatten()
     }
 
     /// What the model reads, or `null`.
     pub(super) async fn describe(self: Arc<Self>) -> Response {
-        let describe = |Model { spec, .. }: &Model| {
+        let answer = self.with_model(|Model { spec, .. }| {
             let reads = match spec.form.frame() {
                 None if spec.form.height == 1 => "rows",
                 None if spec.background().in_words().is_some() => "drawings",
                 _ => "photos",
             };
             json!({ "reads": reads }).to_string().into_response()
-        };
-        self.with_model(describe).await.unwrap_or_else(|| "null".into_response())
+        });
+        answer.await.unwrap_or_else(|| "null".into_response())
     }
 
     pub(super) async fn download(self: Arc<Self>) -> Response {
-        let file = |model: &Model| {
+        let file = self.with_model(|model| {
             model.to_file().map_err(|_| StatusCode::INTERNAL_SERVER_ERROR).into_response()
-        };
-        self.with_model(file).await.ok_or(StatusCode::NOT_FOUND).into_response()
+        });
+        file.await.ok_or(StatusCode::NOT_FOUND).into_response()
     }
 
     pub(super) async fn predict(self: Arc<Self>, headers: HeaderMap, picture: Bytes) -> Response {
@@ -83,17 +83,19 @@ impl RunResult {
             )
                 .into_response();
         }
-        let answer = move |model: &Model| match model.predict_encoded("this file", &picture) {
-            Ok(found) if !model.spec.target().is_class() => {
-                let answer =
-                    AnswerForm::new(&model.spec, None).in_words((&found.probabilities).into());
-                json!({ "answer": answer }).to_string().into_response()
-            }
-            Ok(found) => json!({ "class": found.class, "probability": found.confidence() })
-                .to_string()
-                .into_response(),
-            Err(error) => (StatusCode::BAD_REQUEST, error.to_string()).into_response(),
-        };
-        self.with_model(answer).await.ok_or(StatusCode::NOT_FOUND).into_response()
+
+        let answer =
+            self.with_model(move |model| match model.predict_encoded("this file", &picture) {
+                Ok(found) if !model.spec.target().is_class() => {
+                    let answer =
+                        AnswerForm::new(&model.spec, None).in_words((&found.probabilities).into());
+                    json!({ "answer": answer }).to_string().into_response()
+                }
+                Ok(found) => json!({ "class": found.class, "probability": found.confidence() })
+                    .to_string()
+                    .into_response(),
+                Err(error) => (StatusCode::BAD_REQUEST, error.to_string()).into_response(),
+            });
+        answer.await.ok_or(StatusCode::NOT_FOUND).into_response()
     }
 }

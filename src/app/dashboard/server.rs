@@ -7,17 +7,17 @@ use std::{
     io,
     net::{IpAddr, SocketAddr, TcpListener},
     sync::Arc,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use axum::{
     Router,
     body::{Body, Bytes},
     extract::{DefaultBodyLimit, Path, Request, State},
-    http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header},
+    http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header},
     middleware::{Next, from_fn_with_state},
     response::{IntoResponse, Response},
-    routing::{get, post},
+    routing::{get, post, put},
 };
 use futures::{StreamExt as _, stream};
 use parking_lot::Mutex;
@@ -27,16 +27,9 @@ use tokio::{
 };
 
 use super::{
-    assets, curves_csv,
-    event_history::{History, Line},
-    http::Server,
-    open_tabs::OpenTabs,
-    prometheus::Metrics,
-    result::RunResult,
+    assets, curves_csv, event_history::History, http::Server, open_tabs::OpenTabs,
+    prometheus::Metrics, result::RunResult,
 };
-use axum::http::Method;
-use axum::routing::put;
-use std::time::Instant;
 
 const MAX_VIEWERS: usize = 64;
 const MAX_PICTURE_BYTES: usize = 16 << 20;
@@ -88,13 +81,11 @@ pub(super) fn start(listener: TcpListener, state: Arc<ServerState>) -> io::Resul
 }
 
 fn routes(state: Arc<ServerState>) -> Router {
-    let asset =
-        |Path(name): Path<String>| async move { assets::named(&name).ok_or(StatusCode::NOT_FOUND) };
     let result = |state: State<Arc<ServerState>>| Arc::clone(&state.result);
     let predict = post(move |state, headers, picture| result(state).predict(headers, picture));
     Router::new()
         .route("/", get(|| async { assets::INDEX }))
-        .route("/{name}", get(asset))
+        .route("/{name}", get(assets::serve_asset))
         .route("/events", get(events))
         .route("/tabs/{tab}", put(report_tab).delete(report_tab))
         .route("/log.jsonl", get(log))
@@ -152,12 +143,10 @@ pub(crate) fn query_value<'a>(uri: &'a Uri, name: &str) -> Option<&'a str> {
 
 /// Reads the token from the query or the `Authorization` header.
 fn token_of(request: &Request) -> Option<&str> {
-    let asked = query_value(request.uri(), "token");
-    let bearer = || {
+    query_value(request.uri(), "token").or_else(|| {
         let value = request.headers().get(header::AUTHORIZATION)?;
         value.to_str().ok()?.strip_prefix("Bearer ")
-    };
-    asked.or_else(bearer)
+    })
 }
 
 /// Accepts only `localhost` and IP addresses as `Host`, against DNS rebinding.
@@ -181,12 +170,14 @@ async fn events(State(state): State<Arc<ServerState>>, uri: Uri, headers: Header
     let Ok(permit) = Arc::clone(&state.viewers).try_acquire_owned() else {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     };
+
     let last = headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse().ok());
     // A script cannot set that header on a new stream.
     let last = last.or_else(|| query_value(&uri, "after")?.parse().ok());
     let updates = state.history.updates();
     // A number from the future belongs to an earlier run at this address.
     let after = last.filter(|last| *last <= *updates.borrow()).unwrap_or(0);
+
     let viewer = Viewer { state, updates, after, _permit: permit };
     typed("text/event-stream", Body::from_stream(stream::unfold(viewer, Viewer::next)))
 }
@@ -211,8 +202,10 @@ impl Viewer {
             }
             if let Some(last) = lines.last() {
                 self.after = last.number;
-                let event = |line: &Line| format!("id: {}\ndata: {}\n\n", line.number, line.text);
-                let text: String = lines.iter().map(event).collect();
+                let text: String = lines
+                    .iter()
+                    .map(|line| format!("id: {}\ndata: {}\n\n", line.number, line.text))
+                    .collect();
                 return Some((Ok(Bytes::from(text)), self));
             }
             match timeout(KEEP_ALIVE, self.updates.changed()).await {
@@ -234,14 +227,14 @@ async fn curves(State(state): State<Arc<ServerState>>) -> Response {
 
 /// Streams `head`, then each past event through `render`.
 fn history_body(state: Arc<ServerState>, head: &'static str, render: fn(&str) -> String) -> Body {
-    let next = move |(state, after): (Arc<ServerState>, u64)| async move {
+    let events = stream::unfold((state, 0), move |(state, after)| async move {
         let lines = state.history.after(after);
         let after = lines.last()?.number;
         let text: String = lines.iter().map(|line| render(&line.text)).collect();
         Some((Ok::<_, Infallible>(Bytes::from(text)), (state, after)))
-    };
+    });
     let head = stream::iter([Ok(Bytes::from_static(head.as_bytes()))]);
-    Body::from_stream(head.chain(stream::unfold((state, 0), next)))
+    Body::from_stream(head.chain(events))
 }
 
 async fn metrics(State(state): State<Arc<ServerState>>) -> Response {

@@ -29,16 +29,15 @@ pub(crate) enum System {
 impl System {
     /// Reads the header of an ELF, PE or Mach-O file.
     fn of(file: &[u8]) -> Option<Self> {
-        let at = |from: usize| file.get(from..).unwrap_or_default();
         match file {
-            [0x7f, b'E', b'L', b'F', 2, 1, ..] => match at(18) {
+            [0x7f, b'E', b'L', b'F', 2, 1, ..] => match file.get(18..)? {
                 [0x3e, 0, ..] => Some(Self::Linux),
                 [0xb7, 0, ..] => Some(Self::LinuxArm),
                 _ => None,
             },
             [b'M', b'Z', ..] => {
-                let header = u32::from_le_bytes(*at(0x3c).first_chunk()?);
-                at(header as usize).starts_with(b"PE\0\0\x64\x86").then_some(Self::Windows)
+                let header = u32::from_le_bytes(*file.get(0x3c..)?.first_chunk()?);
+                file.get(header as usize..)?.starts_with(b"PE\0\0\x64\x86").then_some(Self::Windows)
             }
             [0xcf, 0xfa, 0xed, 0xfe, 7, 0, 0, 1, ..] => Some(Self::Mac),
             [0xcf, 0xfa, 0xed, 0xfe, 12, 0, 0, 1, ..] => Some(Self::MacArm),
@@ -82,9 +81,10 @@ fn read(path: &Path) -> io::Result<(System, Program)> {
     if fs::metadata(path)?.is_file() {
         File::open(path)?.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
     }
-    let system = System::of(&bytes).filter(|_| bytes.len() as u64 <= MAX_BYTES);
-    let system = system
-        .ok_or_else(|| io::Error::other("it is no 64-bit program for Linux, Windows or macOS"))?;
+    let system = match System::of(&bytes) {
+        Some(system) if bytes.len() as u64 <= MAX_BYTES => system,
+        _ => return Err(io::Error::other("it is no 64-bit program for Linux, Windows or macOS")),
+    };
     let sha256 = Sha256::digest(&bytes).iter().map(|byte| format!("{byte:02x}")).collect();
     Ok((system, Program { bytes: bytes.into(), sha256 }))
 }
@@ -97,6 +97,18 @@ fn released_in(folder: &Path) -> Vec<(System, Program)> {
     paths.iter().filter_map(|path| read(path).ok()).collect()
 }
 
+/// The programs that an `--add` names.
+fn added_by(path: &Path) -> io::Result<Vec<(System, Program)>> {
+    if !path.is_dir() {
+        return Ok(vec![read(path)?]);
+    }
+    let found = released_in(path);
+    if found.is_empty() {
+        return Err(io::Error::other(format!("it has no program named {RELEASED}...")));
+    }
+    Ok(found)
+}
+
 /// This program, the released ones in its folder, and the added ones. A later one replaces an earlier one.
 /// An error is a message for the user.
 pub(crate) fn collect(added: &[PathBuf]) -> Result<BTreeMap<System, Program>, String> {
@@ -104,13 +116,7 @@ pub(crate) fn collect(added: &[PathBuf]) -> Result<BTreeMap<System, Program>, St
     let mut programs: BTreeMap<_, _> = read(&own).into_iter().collect();
     programs.extend(own.parent().into_iter().flat_map(released_in));
     for path in added {
-        let found = match path.is_dir() {
-            true => Some(released_in(path))
-                .filter(|found| !found.is_empty())
-                .ok_or_else(|| format!("it has no program named {RELEASED}...")),
-            false => read(path).map(|program| vec![program]).map_err(|error| error.to_string()),
-        };
-        programs.extend(found.map_err(|why| {
+        programs.extend(added_by(path).map_err(|why| {
             format!("--add {}: {why}; name an unpacked ffp2p of this version", shown_path(path))
         })?);
     }

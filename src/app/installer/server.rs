@@ -17,6 +17,8 @@ use super::{
 };
 use crate::app::view::line;
 
+const REFUSAL: &str = "use a line that `ffp2p invite` printed, on its network\n";
+
 /// The answers by the hash of their path, so that a lookup reveals nothing about the random part.
 type Files = BTreeMap<[u8; 32], (Option<System>, Bytes)>;
 
@@ -36,9 +38,10 @@ async fn answer(
     uri: Uri,
 ) -> Result<Bytes, (StatusCode, &'static str)> {
     let found = files.get(blake3::hash(uri.path().as_bytes()).as_bytes());
-    let refusal =
-        (StatusCode::NOT_FOUND, "use a line that `ffp2p invite` printed, on its network\n");
-    let (system, bytes) = found.filter(|_| is_nearby(peer.ip())).ok_or(refusal)?;
+    let (system, bytes) = match found {
+        Some(file) if is_nearby(peer.ip()) => file,
+        _ => return Err((StatusCode::NOT_FOUND, REFUSAL)),
+    };
     if let Some(system) = system {
         line(&format!("{} downloads the binary for {}", peer.ip(), system.uname()));
     }
@@ -52,6 +55,7 @@ fn publish(programs: BTreeMap<System, Program>, at: SocketAddr, token: &str, joi
     let mut add = |path: &str, system, bytes| {
         files.insert(blake3::hash(format!("{token}/{path}").as_bytes()).into(), (system, bytes));
     };
+
     // A script on standard input could not ask for the secret.
     let is_open = token.is_empty();
     let mut short = lines::short_lines(at);
@@ -67,6 +71,7 @@ fn publish(programs: BTreeMap<System, Program>, at: SocketAddr, token: &str, joi
             short.push(lines::short_powershell_line(at));
         }
     }
+
     if is_open {
         line(&format!(
             "\nshorter to type (any one of them), but anybody who controls this network could change what they run:\n{}",

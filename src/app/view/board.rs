@@ -97,11 +97,18 @@ impl Board {
     /// `None` if the run has stalled or is paused, which its own summary explains.
     fn job_summary(&self, now: f64) -> Option<String> {
         let job = self.job(now)?;
-        let seconds_left = job.seconds_left;
+        if self.shards > 0 && (job.seconds_left.is_none() || self.is_paused) {
+            return None;
+        }
+
         let mut text = format!("{} % done, {}", self.percent(), stage_in_words(job));
-        text.extend(seconds_left.map(|left| format!(", about {} left", duration(left))));
-        text.extend((self.peers > 1).then(|| format!(", {} peers", self.peers)));
-        (self.shards == 0 || seconds_left.is_some() && !self.is_paused).then_some(text)
+        if let Some(left) = job.seconds_left {
+            text += &format!(", about {} left", duration(left));
+        }
+        if self.peers > 1 {
+            text += &format!(", {} peers", self.peers);
+        }
+        Some(text)
     }
 
     /// The job or the run in one line; `None` until either is known.
@@ -109,12 +116,18 @@ impl Board {
         if let Some(summary) = self.job_summary(now) {
             return Some(summary);
         }
+        if self.shards == 0 {
+            return None;
+        }
+
         let mut parts = vec![format!(
             "{} % of {} steps",
             self.speed.percent(self.steps),
             thousands(self.steps)
         )];
-        parts.extend(self.is_paused.then(|| "paused".to_owned()));
+        if self.is_paused {
+            parts.push("paused".to_owned());
+        }
         match self.speed.estimate(now, self.steps) {
             Estimate::NotStarted => parts.push("waiting for the first steps".to_owned()),
             Estimate::Unmeasured | Estimate::Complete => {}
@@ -128,7 +141,7 @@ impl Board {
             1 => parts.push("1 peer".to_owned()),
             peers => parts.push(format!("{peers} peers")),
         }
-        (self.shards > 0).then(|| parts.join(", "))
+        Some(parts.join(", "))
     }
 
     /// A bar above the lines.
@@ -142,7 +155,11 @@ impl Board {
 
     /// At most `rows` lines, the most important first; none after the run.
     fn lines(&self, now: f64, columns: usize, rows: usize) -> Vec<String> {
-        let Some(summary) = self.summary(now).filter(|_| !self.is_done) else { return Vec::new() };
+        if self.is_done {
+            return Vec::new();
+        }
+        let Some(summary) = self.summary(now) else { return Vec::new() };
+
         let mut lines: Vec<String> = Vec::new();
         for part in summary.split_inclusive(", ") {
             match lines.last_mut() {
@@ -150,10 +167,9 @@ impl Board {
                 _ => lines.push(part.to_owned()),
             }
         }
-        let in_words = |score: &EpochScore| {
-            format!("{} after epoch {}", score.quality.precisely(), score.epoch)
-        };
-        lines.extend(self.score.as_ref().map(in_words));
+        if let Some(score) = &self.score {
+            lines.push(format!("{} after epoch {}", score.quality.precisely(), score.epoch));
+        }
         lines.extend(self.machines.lines(columns));
         lines.extend(self.loss.map(|loss| format!("loss {loss:.3} in the last layer")));
         cut_to(rows, lines)
@@ -245,9 +261,9 @@ impl Compact {
                 of_job.map(time_left)
             }
         });
-        figures.extend(
-            (!board.peer.is_empty() && board.peers > 0).then(|| counted(board.peers, "machine")),
-        );
+        if !board.peer.is_empty() && board.peers > 0 {
+            figures.push(counted(board.peers, "machine"));
+        }
         figures.extend(board.score.as_ref().map(|score| score.quality.in_short()));
         let label = match estimate {
             _ if board.is_paused => "Paused",
@@ -257,11 +273,16 @@ impl Compact {
             | Estimate::Running { .. }
             | Estimate::Stalled(_) => "Training",
         };
+
         let mut lines = vec![progress_line(label, board.percent(), &figures, columns)];
         let machines = board.machines.lines(columns.saturating_sub(MARGIN));
         lines.extend(machines.iter().map(|machine| format!("{:MARGIN$}{machine}", "")));
-        lines.extend(self.side_task.iter().flat_map(|task| wrapped("", task.clone(), columns)));
-        if let Some(address) = self.address.as_ref().filter(|_| machines.is_empty()) {
+        if let Some(task) = &self.side_task {
+            lines.extend(wrapped("", task.clone(), columns));
+        }
+        if machines.is_empty()
+            && let Some(address) = &self.address
+        {
             lines.extend(wrapped(
                 "",
                 format!("if others find nothing: `ffp2p join --peer {address}`"),

@@ -94,14 +94,15 @@ impl Brief {
             | Event::Peer { .. }
             | Event::Ready { .. } => {}
             Event::Takeover { from, .. } | Event::ChapterOwner { from, .. } => {
-                let is_loss = from.as_ref()?.reason.as_deref() == Some("silent");
-                return sentence(event)
-                    .filter(|_| is_loss)
-                    .map(|text| StatusLine::warning("Recovered", text));
+                if from.as_ref()?.reason.as_deref() == Some("silent") {
+                    return Some(StatusLine::warning("Recovered", sentence(event)?));
+                }
             }
             Event::Contribution { own, share, speedup, .. } => {
-                let text = format!("this machine {}", trained(*share, *speedup));
-                return (*own && self.is_helper).then(|| StatusLine::new("Helped", text));
+                if *own && self.is_helper {
+                    let text = format!("this machine {}", trained(*share, *speedup));
+                    return Some(StatusLine::new("Helped", text));
+                }
             }
             // Machines score at the same time, so epochs may come out of order, and even after the end.
             Event::Eval { epoch, .. } | Event::Metrics { epoch, .. }
@@ -182,7 +183,9 @@ impl Brief {
             text += &format!(", {name}");
             others = rest;
         }
-        text.extend((!others.is_empty()).then(|| format!(" and {} more", others.len())));
+        if !others.is_empty() {
+            text += &format!(" and {} more", others.len());
+        }
         Some(StatusLine::new("Shared with", text))
     }
 
@@ -195,6 +198,7 @@ impl Brief {
             .unwrap_or_default();
         let model = self.chosen.take().unwrap_or_else(|| format!("model {model:.8}"));
         let text = format!("{score}in {}, {model}", duration(seconds));
+
         let mut lines = vec![StatusLine::new("Finished", text)];
         if let Some(share) = self.by_goodness {
             lines.push(StatusLine::new("By goodness", format!("{} right", percent(Some(share)))));

@@ -76,8 +76,10 @@ impl Machines {
         match event {
             Event::Ready { peer, name, shards, chapter_steps, .. } => {
                 let is_sharded = shards.iter().any(|(_, index)| *index > 0);
-                let named = |&(layer, index): &_| shard_label(layer, index, is_sharded);
-                self.shard_names = shards.iter().map(named).collect();
+                self.shard_names = shards
+                    .iter()
+                    .map(|&(layer, index)| shard_label(layer, index, is_sharded))
+                    .collect();
                 self.chapter_steps = *chapter_steps;
                 if let Some(machine) = self.entry(peer, name) {
                     machine.state = State::Here;
@@ -104,7 +106,9 @@ impl Machines {
                     slowest.checked_div(self.chapter_steps).unwrap_or(0).saturating_add(short);
                 self.reporter.clone_from(peer);
                 self.shard_owners.clone_from(owners);
-                owners.iter().zip(names).for_each(|(peer, name)| _ = self.entry(peer, name));
+                for (peer, name) in owners.iter().zip(names) {
+                    self.entry(peer, name);
+                }
             }
             Event::ChapterOwner { chapter, branch, peer, name, .. } => {
                 self.entry(peer, name);
@@ -136,6 +140,7 @@ impl Machines {
             });
             Some(self.all.len() - 1)
         })?;
+
         let machine = &mut self.all[at];
         if !name.is_empty() && name != peer {
             name.clone_into(&mut machine.name);
@@ -171,7 +176,8 @@ impl Machines {
         let width =
             machines.iter().map(|machine| measure_text_width(&machine.name)).max().unwrap_or(0);
         let label = if columns < NARROW { "" } else { " of the work" };
-        let line = |machine: &Machine| {
+
+        let lines = machines.iter().map(|machine| {
             let name = pad_str(&machine.name, width, Alignment::Left, None);
             let share = if total > 0.0 { 100.0 * machine.trained / total } else { 0.0 };
             let task = match machine.state {
@@ -182,8 +188,8 @@ impl Machines {
                 State::Earlier => style("before this node started".to_owned()).dim(),
             };
             format!("{name}  {share:3.0} %{label}  {task}")
-        };
-        machines.iter().map(line).collect()
+        });
+        lines.collect()
     }
 
     /// The machines with their display names. A restart changes the key, so departed processes are merged by name.
@@ -195,6 +201,7 @@ impl Machines {
                 machine.state = State::Here;
             }
         }
+
         let (gone, mut all): (Vec<_>, Vec<_>) =
             all.into_iter().partition(|machine| machine.state.is_gone());
         for old in gone {
@@ -203,14 +210,15 @@ impl Machines {
                 None => all.push(old),
             }
         }
-        let named = |machine: &Machine| {
+
+        let named = all.iter().map(|machine| {
             let plain = machine.plain_name();
             let is_unique = all.iter().filter(|other| other.plain_name() == plain).count() == 1;
             let name = if is_unique { plain } else { &machine.name };
             let name = if machine.peer == self.reporter { "this node" } else { name };
             Machine { name: shortened(&escaped(name)), ..machine.clone() }
-        };
-        all.iter().map(named).collect()
+        });
+        named.collect()
     }
 
     /// The first unfinished chapter of which the machine owns a branch.

@@ -2,7 +2,7 @@
 //!
 //! Rule: text from a file or a peer reaches a terminal only through [`escaped`]. A closed pipe is not an error.
 
-use std::{borrow::Cow, io::Write};
+use std::{borrow::Cow, env, io::Write};
 
 use console::Term;
 
@@ -18,18 +18,18 @@ pub(crate) fn is_terminal() -> bool {
 }
 
 pub(super) fn is_capable(stream: &Term) -> bool {
-    let variable = |name| std::env::var(name).unwrap_or_default();
-    let has_escapes = match variable("TERM").as_str() {
+    let has_escapes = match env::var("TERM").unwrap_or_default().as_str() {
         "dumb" => false,
         // On Windows this call also turns escape sequences on.
         _ if cfg!(windows) => stream.features().colors_supported(),
         name => !name.is_empty(),
     };
-    let is_large = |(rows, columns)| rows >= MIN_ROWS && columns >= MIN_COLUMNS;
     stream.is_term()
         && has_escapes
-        && stream.size_checked().is_some_and(is_large)
-        && matches!(variable("CI").as_str(), "" | "0" | "false")
+        && stream
+            .size_checked()
+            .is_some_and(|(rows, columns)| rows >= MIN_ROWS && columns >= MIN_COLUMNS)
+        && matches!(env::var("CI").unwrap_or_default().as_str(), "" | "0" | "false")
 }
 
 /// Prints a line on standard output.
@@ -73,9 +73,10 @@ const REMARK_PREFIX: &str = "note: ";
 
 /// Writes `lines` if standard error is a terminal, and otherwise `plain` after the program's name.
 fn write_labelled(mut to: impl Write, plain: &str, lines: &[StatusLine]) {
-    let text = match is_capable(&Term::stderr()) {
-        true => lines.iter().map(StatusLine::render_for_stderr).collect(),
-        false => format!("{PREFIX}{}\n", escaped(plain)),
+    let text = if is_capable(&Term::stderr()) {
+        lines.iter().map(StatusLine::render_for_stderr).collect()
+    } else {
+        format!("{PREFIX}{}\n", escaped(plain))
     };
     // Standard error may be closed.
     let _ = to.write_all(text.as_bytes());

@@ -63,12 +63,14 @@ pub(super) fn run(style: Style, queue: &Receiver) {
     let started = Instant::now();
     let mut next_draw = started;
     let mut is_open = true;
+
     while is_open {
         let waiting = Instant::now();
         let item = queue.receive(TICK);
         if waiting.elapsed() > SUSPENDED {
             terminal.detach();
         }
+
         let now = started.elapsed().as_secs_f64();
         match item {
             Ok(Item::Event(event)) => {
@@ -87,6 +89,7 @@ pub(super) fn run(style: Style, queue: &Receiver) {
         if let lost @ 1.. = queue.take_lost() {
             printer.push(&format!("{lost} lines were left out, because the terminal was too slow"));
         }
+
         if !has_board {
             print(&printer.take_lines(now));
         } else if Instant::now() >= next_draw || !is_open {
@@ -122,11 +125,15 @@ impl Printer {
         self.board.apply(event, now);
         if let Some(brief) = &mut self.brief {
             self.compact.apply(event);
-            return self
-                .pending
-                .extend(brief.apply(event).iter().map(|line| line.render(columns())));
+            for line in brief.apply(event) {
+                self.pending += &line.render(columns());
+            }
+            return;
         }
-        self.epochs.apply(event, now).iter().for_each(|line| self.push(line));
+
+        if let Some(line) = self.epochs.apply(event, now) {
+            self.push(&line);
+        }
         match event {
             Event::Eval { .. } | Event::Metrics { .. } => return,
             Event::ChapterOwner { from: None, .. } if self.has_board => return,
@@ -136,7 +143,9 @@ impl Printer {
             Event::Done { .. } => self.push_summary(now),
             _ => {}
         }
-        sentence(event).iter().for_each(|line| self.push(line));
+        if let Some(line) = sentence(event) {
+            self.push(&line);
+        }
     }
 
     /// `done` has the time of the run, and the user has also waited for its preparation.
@@ -182,8 +191,10 @@ impl Printer {
     }
 
     fn push_summary(&mut self, now: f64) {
-        let is_needed = |summary: &String| !self.has_board && *summary != self.last_summary;
-        if let Some(summary) = self.board.summary(now).filter(is_needed) {
+        if !self.has_board
+            && let Some(summary) = self.board.summary(now)
+            && summary != self.last_summary
+        {
             self.push(&summary);
             self.last_summary = summary;
         }
@@ -198,7 +209,9 @@ impl Printer {
     }
 
     fn finish(&mut self, now: f64) {
-        self.epochs.finish().iter().for_each(|line| self.push(line));
+        if let Some(line) = self.epochs.finish() {
+            self.push(&line);
+        }
         self.next_summary = Some(now);
         self.board.end_job();
         self.is_finished = true;
@@ -226,10 +239,15 @@ impl Terminal {
         let (rows, columns) = Term::stdout().size();
         self.resize(columns.into());
         let rows = usize::from(rows).saturating_sub(RESERVED_ROWS);
-        let fit = |line: &String| format!("{}\n", truncate_str(line, self.columns, ""));
-        let text: String = board(self.columns, rows).iter().map(fit).collect();
+        let text: String = board(self.columns, rows)
+            .iter()
+            .map(|line| format!("{}\n", truncate_str(line, self.columns, "")))
+            .collect();
+
         // `ProgressBar::println` pads lines instead of ending them, which garbles copied or reflowed text.
-        if let Some(bar) = self.bar.take_if(|_| !scrolling.is_empty() || text.is_empty()) {
+        if (!scrolling.is_empty() || text.is_empty())
+            && let Some(bar) = self.bar.take()
+        {
             bar.finish_and_clear();
         }
         print(scrolling);
@@ -251,7 +269,9 @@ impl Terminal {
     /// wrong rows.
     fn resize(&mut self, columns: usize) {
         let before = std::mem::replace(&mut self.columns, columns);
-        if let Some(bar) = self.bar.as_ref().filter(|_| before != columns) {
+        if before != columns
+            && let Some(bar) = &self.bar
+        {
             let cells = bar.message().lines().count() * before;
             print("\r\x1b[J");
             let _ = Term::stdout().clear_last_lines(cells / columns.max(1));
@@ -292,6 +312,7 @@ impl Epochs {
         }
         let EpochScore { epoch, .. } = EpochScore::of_event(event)?;
         let line = sentence(event)?;
+
         let is_round = epoch <= ALL_EPOCHS_UNTIL || epoch.is_multiple_of(10u64.pow(epoch.ilog10()));
         // Machines score at the same time, so epochs may come out of order.
         let is_latest = epoch >= self.latest;
@@ -301,7 +322,11 @@ impl Epochs {
             self.latest = epoch;
             self.held = (!is_printed).then(|| line.clone());
         }
-        is_printed.then(|| match (self.printed_at.replace(now), event) {
+        if !is_printed {
+            return None;
+        }
+
+        Some(match (self.printed_at.replace(now), event) {
             (None, Event::Eval { goodness_accuracy, .. }) => {
                 format!("{}\n{line}", epoch_legend(goodness_accuracy.is_some()))
             }
@@ -317,9 +342,10 @@ impl Epochs {
 }
 
 fn epoch_legend(has_goodness: bool) -> String {
-    let second = match has_goodness {
-        true => r#""goodness" that of trying each label in turn"#,
-        false => r#""last layer" that of its last layer alone"#,
+    let second = if has_goodness {
+        r#""goodness" that of trying each label in turn"#
+    } else {
+        r#""last layer" that of its last layer alone"#
     };
     format!(r#"after each pass over the data, "softmax" is the model's accuracy, {second}"#)
 }

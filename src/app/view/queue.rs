@@ -82,9 +82,12 @@ impl Log {
 impl Write for Log {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
         let queue = LOG_QUEUE.lock().clone();
-        match queue.filter(|_| io::stderr().is_terminal()) {
-            Some(queue) => queue.send(Item::Log(String::from_utf8_lossy(lines).into_owned())),
-            None => io::stderr().write_all(lines)?,
+        if let Some(queue) = queue
+            && io::stderr().is_terminal()
+        {
+            queue.send(Item::Log(String::from_utf8_lossy(lines).into_owned()));
+        } else {
+            io::stderr().write_all(lines)?;
         }
         Ok(lines.len())
     }

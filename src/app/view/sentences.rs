@@ -70,8 +70,10 @@ pub(crate) fn sentence(event: &Event) -> Option<String> {
         Event::Contribution { name, own, share, speedup, time, awaited } => {
             let who = if *own { "this machine" } else { name };
             let done = trained(*share, *speedup);
-            let time = time_spent(time, awaited.as_deref()).filter(|_| *own);
-            format!("{who} {done}{}", time.map(|time| format!("\n{time}")).unwrap_or_default())
+            match time_spent(time, awaited.as_deref()) {
+                Some(time) if *own => format!("{who} {done}\n{time}"),
+                _ => format!("{who} {done}"),
+            }
         }
         Event::Saved { file, .. } => format!("model written to {file}"),
         Event::Restored { shards, checkpoints } => format!(
@@ -103,11 +105,17 @@ pub(crate) fn trained(share: f64, speedup: Option<f64>) -> String {
 pub(crate) fn time_spent(shares: &BTreeMap<String, f64>, awaited: Option<&str>) -> Option<String> {
     let mut shares: Vec<_> = shares.iter().filter(|(_, share)| **share >= 0.005).collect();
     shares.sort_by(|(_, one), (_, other)| other.total_cmp(one));
-    let activity = |(name, share): (&String, &f64)| {
-        let whom = awaited.filter(|_| name == "waiting").map(|peer| format!(" (most for {peer})"));
-        format!("{name} {:.0} %{}", 100.0 * share, whom.unwrap_or_default())
-    };
-    let activities: Vec<String> = shares.into_iter().map(activity).collect();
+
+    let mut activities = Vec::new();
+    for (name, share) in shares {
+        let mut text = format!("{name} {:.0} %", 100.0 * share);
+        if name == "waiting"
+            && let Some(peer) = awaited
+        {
+            text += &format!(" (most for {peer})");
+        }
+        activities.push(text);
+    }
     (!activities.is_empty()).then(|| format!("its time: {}", activities.join(", ")))
 }
 
@@ -124,10 +132,9 @@ const HOW_TO_STOP: &str = "; `ffp2p stop`, where the run was started, ends it ev
 
 /// Where a run stopped, and how much work is lost.
 fn stop_report(stopped: &Stopped) -> String {
-    let least = |shards: &[u64]| shards.iter().copied().min().unwrap_or(0);
     let Stopped { shards, kept, steps, alone, store } = stopped;
     let lost = shards.iter().zip(kept).map(|(done, kept)| done.saturating_sub(*kept)).max();
-    let at = format!("stopped at step {} of {steps}", least(shards));
+    let at = format!("stopped at step {} of {steps}", shards.iter().min().unwrap_or(&0));
     match (store, alone) {
         (None, true) => format!("{at}; nothing is kept on disk, so all of it is lost"),
         (None, false) => {
@@ -144,7 +151,7 @@ fn stop_report(stopped: &Stopped) -> String {
                 1 => ", one step of a layer after that is lost".to_owned(),
                 lost => format!(", up to {lost} steps of a layer after that are lost"),
             };
-            let kept = least(kept);
+            let kept = kept.iter().min().unwrap_or(&0);
             format!("{at}; kept up to step {kept} in {store}{rest}; the same command resumes it")
         }
     }

@@ -52,13 +52,17 @@ impl SpeedEstimator {
             *self = Self { shards: shards.to_vec(), at: now, ..Self::default() };
             return;
         }
-        let is_counted = |before: u64| alone || before > 0;
-        let gain = |(&before, &done): (&u64, &u64)| {
-            if is_counted(before) { done.saturating_sub(before) } else { 0 }
-        };
-        let gained: u64 = self.shards.iter().zip(shards).map(gain).sum();
-        let is_new = self.shards.iter().zip(shards).any(|(&before, &done)| before == 0 && done > 0);
+
+        let mut gained = 0;
+        let mut is_new = false;
+        for (&before, &done) in self.shards.iter().zip(shards) {
+            if alone || before > 0 {
+                gained += done.saturating_sub(before);
+            }
+            is_new |= before == 0 && done > 0;
+        }
         self.shards.copy_from_slice(shards);
+
         if gained > 0 {
             let taken = (now - self.at).clamp(1e-3, self.stall_limit());
             let kept = (-(taken / WINDOW).min(MAX_DECAY)).exp();

@@ -90,8 +90,8 @@ impl Estimator {
     pub(super) fn observe(&mut self, now: f64, stage: Stage, done: u64, of: u64) {
         // The time before a stage's first count went into its setup. That of a run is `run_delay`.
         let is_new_count =
-            |latest: StageProgress| latest.of != of && (latest.of > 0 || !stage.is_run());
-        if self.latest.is_none_or(|latest| latest.stage != stage || is_new_count(latest)) {
+            self.latest.is_some_and(|latest| latest.of != of && (latest.of > 0 || !stage.is_run()));
+        if self.stage() != Some(stage) || is_new_count {
             if self.is_over() {
                 self.fraction = 0.0;
             }
@@ -100,15 +100,14 @@ impl Estimator {
             self.marks.clear();
         }
         self.latest = Some(StageProgress { stage, done, of, fraction: None, seconds_left: None });
+
         let share = self.share_of_work(stage, done as f64 / of.max(1) as f64);
         if self.marks.back().is_some_and(|last| share <= last.share) {
             return;
         }
         let mut newest = self.marks.iter().rev();
-        if newest
-            .next()
-            .zip(newest.next())
-            .is_some_and(|(last, before)| last.at - before.at < MARK_INTERVAL)
+        if let (Some(last), Some(before)) = (newest.next(), newest.next())
+            && last.at - before.at < MARK_INTERVAL
         {
             self.marks.pop_back();
         }
@@ -121,10 +120,10 @@ impl Estimator {
 
     fn later_seconds(&self) -> f64 {
         let later = self.forecasts.iter().filter(|(stage, _)| Some(**stage) > self.stage());
-        let with_delay = |(stage, seconds): (&Stage, &f64)| {
+        let with_delay = later.map(|(stage, seconds)| {
             seconds + if stage.is_run() && *seconds > 0.0 { self.run_delay } else { 0.0 }
-        };
-        later.map(with_delay).sum()
+        });
+        with_delay.sum()
     }
 
     /// Whether its stage is complete, and no other is expected.
@@ -150,11 +149,14 @@ impl Estimator {
             None if later > 0.0 => 0.0,
             None => return None,
         };
+
         let left = whole * (1.0 - last.share);
         let silence = now - last.at;
         let pause = if share > 0.0 { seconds / (self.marks.len() - 1) as f64 } else { whole / 2.0 };
-        let has_stalled = silence > STALL_SECONDS.max(STALL_PAUSES * pause);
-        (!has_stalled).then(|| (left - silence.min(MAX_EXTRAPOLATION * left) + later).max(MIN_LEFT))
+        if silence > STALL_SECONDS.max(STALL_PAUSES * pause) {
+            return None;
+        }
+        Some((left - silence.min(MAX_EXTRAPOLATION * left) + later).max(MIN_LEFT))
     }
 
     /// The part of the remaining bar that belongs to the stage under way.
@@ -172,17 +174,24 @@ impl Estimator {
         let width = (1.0 - self.stage_start) * self.share_of_bar(stage);
         let counted = self.marks.back().map_or(0.0, |mark| mark.share);
         let limit = self.stage_start + width * (counted + MAX_LEAD).min(1.0);
-        let step = |end: f64, left: f64| (end - self.fraction) * passed / (passed + left);
+
         let left_of_stage = (left - self.later_seconds()).max(MIN_LEFT);
-        let step = step(1.0, left).min(step(self.stage_start + width, left_of_stage));
-        self.fraction += step.min(limit - self.fraction).max(0.0);
+        let by_job = (1.0 - self.fraction) * passed / (passed + left);
+        let by_stage =
+            (self.stage_start + width - self.fraction) * passed / (passed + left_of_stage);
+        self.fraction += by_job.min(by_stage).min(limit - self.fraction).max(0.0);
     }
 
     /// Moves the bar at the speed that fills it in the time that is left. `None` while nothing is under way.
     pub(super) fn estimate(&mut self, now: f64) -> Option<StageProgress> {
         let passed = now - std::mem::replace(&mut self.estimated_at, now);
-        let latest = self.latest.filter(|_| !self.is_over())?;
-        let seconds_left = self.seconds_left(now).filter(|_| latest.stage != Stage::Download);
+        if self.is_over() {
+            return None;
+        }
+
+        let latest = self.latest?;
+        let seconds_left =
+            if latest.stage == Stage::Download { None } else { self.seconds_left(now) };
         if let Some(left) = seconds_left {
             self.advance(latest.stage, passed, left);
         }

@@ -83,8 +83,11 @@ impl JobProgress {
         let job = Arc::clone(&self.job);
         let began = Instant::now();
         let thread = thread::Builder::new().spawn(move || {
-            let pause = || (began.elapsed() / TICKS).clamp(MIN_TICK, PROGRESS);
-            while stopped.recv_timeout(pause()) == Err(RecvTimeoutError::Timeout) {
+            loop {
+                let pause = (began.elapsed() / TICKS).clamp(MIN_TICK, PROGRESS);
+                if stopped.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {
+                    break;
+                }
                 job.lock().tick();
             }
         });

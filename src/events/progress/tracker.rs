@@ -64,16 +64,18 @@ impl<'a> Tracker<'a> {
     pub(super) fn tick(&mut self) {
         let estimate = self.estimate();
         self.report();
+
+        let Some(progress) = estimate else { return };
         let elapsed = self.began.elapsed();
         // A download has its own notes, and nothing may be drawn over its question.
-        let is_shown = |progress: &StageProgress| {
-            progress.stage != Stage::Download && elapsed >= self.options.silent_for
-        };
-        let Some(progress) = estimate.filter(is_shown) else { return };
+        if progress.stage == Stage::Download || elapsed < self.options.silent_for {
+            return;
+        }
         self.sink.on_event(&Event::Stage(progress));
+
         // Earlier estimates know nothing of helpers.
         let is_settled = progress.stage > Stage::Features
-            || progress.stage == Stage::Features && 2 * progress.done >= progress.of;
+            || (progress.stage == Stage::Features && 2 * progress.done >= progress.of);
         if let (Some(deadline), Some(left)) = (&mut self.options.deadline, progress.seconds_left)
             && is_settled
             && let Some(message) = deadline.check(elapsed.as_secs_f64(), left)
@@ -88,7 +90,9 @@ impl<'a> Tracker<'a> {
         let awaits_run = progress.stage.is_run() && progress.done == 0;
         if self.phase == Phase::Preparing && !awaits_run {
             self.gauge.set_stage(Some(progress.stage));
-            if let Some(fraction) = progress.fraction.filter(|_| !self.options.is_prepared) {
+            if !self.options.is_prepared
+                && let Some(fraction) = progress.fraction
+            {
                 self.gauge.set_prepared(Prepared::from_fraction(fraction));
             }
         }
@@ -114,6 +118,7 @@ impl<'a> Tracker<'a> {
         let is_first = replace(&mut self.phase, Phase::Training) != Phase::Training;
         self.gauge.on_steps(percent_of_steps(shards.iter().copied(), self.steps));
         self.report();
+
         // A run that was only joined or resumed has no stages to estimate.
         let Some(stage) = self.estimator.stage().filter(|stage| stage.is_run()) else { return };
         let done = shards.iter().copied().fold(0, u64::saturating_add);

@@ -34,7 +34,16 @@ fn clear_own(event: &mut Event) {
     } else if let Event::ChapterOwner { own, from, .. } | Event::Takeover { own, from, .. } = event
     {
         *own = false;
-        from.iter_mut().for_each(|from| from.own = false);
+        if let Some(from) = from {
+            from.own = false;
+        }
+    }
+}
+
+/// Raises each shard's step to the reported one.
+fn raise(known: &mut [u64], reported: &[u64]) {
+    for (known, &reported) in known.iter_mut().zip(reported) {
+        *known = reported.max(*known);
     }
 }
 
@@ -121,6 +130,7 @@ impl EventMerger {
                 return;
             }
         }
+
         let key = match &event {
             Event::Progress { shards, owners, names, peers, .. } => {
                 return self.progress(shards, owners, names, *peers);
@@ -129,7 +139,9 @@ impl EventMerger {
             Event::Done { model, bytes_in, bytes_out, gossip_in, trained, store, .. } => {
                 self.store = self.store.take().or_else(|| store.clone());
                 self.trained.resize(trained.len(), 0);
-                self.trained.iter_mut().zip(trained).for_each(|(sum, more)| *sum += more);
+                for (sum, more) in self.trained.iter_mut().zip(trained) {
+                    *sum += more;
+                }
                 self.models.insert(model.clone());
                 self.bytes_in += bytes_in;
                 self.bytes_out += bytes_out;
@@ -174,6 +186,7 @@ impl EventMerger {
             }
             _ => Some(event.to_json()),
         };
+
         if key.is_none_or(|key| self.seen.insert(key)) {
             self.sink.on_event(&event);
         }
@@ -205,12 +218,11 @@ impl EventMerger {
 
     fn progress(&mut self, shards: &[u64], owners: &[String], names: &[String], peers: usize) {
         self.shards.resize(shards.len(), 0);
-        for (known, &reported) in self.shards.iter_mut().zip(shards) {
-            *known = reported.max(*known);
-        }
+        raise(&mut self.shards, shards);
         if self.rate.elapsed() < PROGRESS.mul_f64(0.9) {
             return;
         }
+
         self.sink.on_event(&Event::Progress {
             shards: self.shards.clone(),
             peer: String::new(),
@@ -236,14 +248,8 @@ impl EventMerger {
             self.stopped = Some(Stopped { alone: true, ..reported });
             return;
         };
-        let further = |known: &mut [u64], reported: &[u64]| {
-            known
-                .iter_mut()
-                .zip(reported)
-                .for_each(|(known, reported)| *known = *reported.max(known));
-        };
-        further(&mut known.shards, &reported.shards);
-        further(&mut known.kept, &reported.kept);
+        raise(&mut known.shards, &reported.shards);
+        raise(&mut known.kept, &reported.kept);
         known.store = known.store.take().or(reported.store);
     }
 
@@ -259,6 +265,7 @@ impl EventMerger {
             let text = format!("the nodes disagree on the model: {model} and {other}");
             return Err(CommandError::Failed(text));
         }
+
         self.sink.on_event(&Event::Done {
             model,
             seconds: self.started.elapsed().as_secs_f64(),
@@ -268,6 +275,7 @@ impl EventMerger {
             trained: self.trained,
             store: self.store,
         });
+
         if self.is_saved {
             return Ok(true);
         }

@@ -63,16 +63,20 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     if args.output.dry_run {
         return dry_run::run(&job, &args.output, job.budget(false));
     }
+
     let signals = Signals::listen()?;
     // Chosen once, so that a problem with it is reported once.
     args.network.rendezvous = args.network.rendezvous()?;
     let secret = args.network.secret()?;
     protocol_config(&args.keep)?;
-    args.output.out.as_deref().map_or(Ok(()), check_ending)?;
+    if let Some(out) = &args.output.out {
+        check_ending(out)?;
+    }
     let site = args.output.site(true)?;
     let mut sink =
         event_sinks(args.output.view(), &args.output, site.clone(), args.store.is_none())?;
     sink.expect_nodes();
+
     let runtime = runtime()?;
     let network = args.network.node_with(secret.as_deref())?;
     sink.expect_within(job.time);
@@ -87,15 +91,23 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     if let Some(exposure) = exposure_note(&spec, &network) {
         note(&mut *sink, exposure);
     }
-    announcement.into_iter().for_each(|announced| runtime.block_on(announced.end()));
+    if let Some(announced) = announcement {
+        runtime.block_on(announced.end());
+    }
+
     // --peer and private data ask for other machines.
     let is_apart = args.network.peer.is_empty() && spec.placement != Placement::Federated;
     if is_apart {
         args.name.get_or_insert(run_name(&machine_identity()?));
     }
-    args.name.iter().for_each(|name| sink.on_run_name(name));
+    if let Some(name) = &args.name {
+        sink.on_run_name(name);
+    }
+
     let mut notes = RunNotes::new(sink, &args.output);
-    args.name.iter().for_each(|name| notes.invite(name));
+    if let Some(name) = &args.name {
+        notes.invite(name);
+    }
     notes.earlier_run(notes_on_earlier_run(&Catalogue::of_user(), &entry_for(&given, &run, scope)));
     notes.machine_limit(&given, &run);
     notes.explain_score(&run);
@@ -105,12 +117,17 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     if args.output.dashboard.is_none() || args.output.has_page() {
         notes.replay(&args.output, &spec, args.store.is_none());
     }
+
     let mut flags = given.to_flags();
     flags.push(format!("--chosen={}", spec.run_id()));
-    flags.extend(is_apart.then(|| "--apart".to_owned()));
+    if is_apart {
+        flags.push("--apart".to_owned());
+    }
     let launch = Launch { args: &args, spec: flags, secret, prepared: notes.gauge().prepared() };
     runtime.block_on(watch(&launch, nodes, &signals, Box::new(notes)))?;
-    if let Some(site) = site.filter(|_| !args.output.json) {
+    if let Some(site) = site
+        && !args.output.json
+    {
         runtime.block_on(serve_while_watched(&site, &signals));
     }
     Ok(())
@@ -167,6 +184,7 @@ async fn watch(
     // Nodes that were told to leave, as all are by `ffp2p stop`.
     let mut interrupted = 0;
     let mut failed = None;
+
     while running > 0 {
         let output = tokio::select! {
             output = nodes.next() => output,
@@ -191,7 +209,9 @@ async fn watch(
                         stops += 1;
                         nodes.kill();
                     }
-                } else if let Some(end) = end.filter(|_| stops == 0) {
+                } else if stops == 0
+                    && let Some(end) = end
+                {
                     merged.note(format!("node {number} of this host ended early ({end})").into());
                 }
                 failed = failed.or(end);
@@ -205,6 +225,7 @@ async fn watch(
             }
         }
     }
+
     match (merged.finish()?, stops, failed.and_then(|end| end.code())) {
         (_, _, Some(WRONG_INPUT)) => {
             Err(CommandError::Usage("a node could not be started; see above".to_owned()))

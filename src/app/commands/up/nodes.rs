@@ -51,13 +51,6 @@ pub(super) struct Nodes {
 impl Nodes {
     pub(super) fn start(launch: &Launch<'_>, count: usize) -> Result<Self, CommandError> {
         let (sender, output) = mpsc::channel(QUEUE_CAPACITY);
-        let event = |line: String| {
-            let event: Event = serde_json::from_str(&line).ok()?;
-            match matches!(event, Event::Note { .. }) {
-                true => serde_json::from_str(&line).ok().map(Output::Note),
-                false => Some(Output::Event(Box::new(event))),
-            }
-        };
         let mut children = Vec::new();
         for number in 0..count {
             let lines = sender.clone();
@@ -66,7 +59,7 @@ impl Nodes {
                 command(launch, number)?,
                 move |stderr| forward(stderr, &lines, |line| Some(Output::Line(line))),
                 move |stdout, errors| {
-                    forward(stdout, &events, event);
+                    forward(stdout, &events, parse_event);
                     if errors.join().is_ok() {
                         // Fails only during shutdown.
                         let _ = events.blocking_send(Output::Ended(number));
@@ -86,7 +79,9 @@ impl Nodes {
                 && line.starts_with(SIBLING)
             {
                 // Nodes need not verify one whose key they were given. All these lines together fit into a pipe.
-                self.children.iter_mut().for_each(|node| node.send_line(line.trim_end()));
+                for node in &mut self.children {
+                    node.send_line(line.trim_end());
+                }
             } else {
                 return Some(output);
             }
@@ -94,21 +89,36 @@ impl Nodes {
     }
 
     pub(super) fn leave(&mut self) {
-        self.children.iter_mut().for_each(ChildProcess::ask_to_leave);
+        for node in &mut self.children {
+            node.ask_to_leave();
+        }
     }
 
     pub(super) fn pause(&mut self, paused: bool) {
-        self.children.iter_mut().for_each(|node| node.pause(paused));
+        for node in &mut self.children {
+            node.pause(paused);
+        }
     }
 
     pub(super) fn kill(&mut self) {
-        self.children.iter_mut().for_each(ChildProcess::kill);
+        for node in &mut self.children {
+            node.kill();
+        }
     }
 
     /// Waits for a node to exit. Returns its status if it failed.
     pub(super) fn end(&mut self, number: usize) -> Option<ExitStatus> {
         self.children[number].wait().filter(|status| !status.success())
     }
+}
+
+fn parse_event(line: String) -> Option<Output> {
+    let event = serde_json::from_str(&line).ok()?;
+    if matches!(event, Event::Note { .. }) {
+        // The event has no room for the headlines.
+        return serde_json::from_str(&line).ok().map(Output::Note);
+    }
+    Some(Output::Event(Box::new(event)))
 }
 
 fn cannot_start(error: std::io::Error) -> CommandError {
@@ -123,7 +133,10 @@ fn command(launch: &Launch<'_>, number: usize) -> Result<Command, CommandError> 
     command.env(PREPARED_VARIABLE, prepared.permille().to_string());
     // Nodes cannot prompt, and must not download what the user has declined.
     command.env("HF_HUB_OFFLINE", "1");
-    command.args(args.name.iter().flat_map(|name| ["--name", name]));
+
+    if let Some(name) = &args.name {
+        command.arg("--name").arg(name);
+    }
     command.args(spec);
     command.args(args.keep.to_flags());
     if args.nice {
@@ -132,6 +145,7 @@ fn command(launch: &Launch<'_>, number: usize) -> Result<Command, CommandError> 
     command.arg("--threads").arg(args.threads.unwrap_or(1).to_string());
     let name = args.node_name.clone().unwrap_or_else(host_name);
     command.arg("--node-name").arg(numbered(&name, number));
+
     command.args(NetworkArgs { listen: Vec::new(), ..args.network.clone() }.to_flags());
     for mut at in args.network.listen()? {
         if number > 0 {
@@ -140,19 +154,29 @@ fn command(launch: &Launch<'_>, number: usize) -> Result<Command, CommandError> 
         }
         command.arg("--listen").arg(at.to_string());
     }
-    command.envs(secret.iter().map(|secret| (SECRET_VARIABLE, secret)));
-    let store = args.store.as_ref().map(|dir| match dir == Path::new(NONE) {
-        true => dir.clone(),
-        false => dir.join(format!("node-{number}")),
-    });
-    for (flag, path) in [("--store", &store), ("--out", &args.output.out)] {
-        command.args(path.iter().flat_map(|path| [Path::new(flag), path]));
+    if let Some(secret) = secret {
+        command.env(SECRET_VARIABLE, secret);
+    }
+
+    if let Some(dir) = &args.store {
+        let is_none = dir == Path::new(NONE);
+        command.arg("--store").arg(if is_none {
+            dir.clone()
+        } else {
+            dir.join(format!("node-{number}"))
+        });
+    }
+    if let Some(out) = &args.output.out {
+        command.arg("--out").arg(out);
     }
     Ok(command)
 }
 
 /// Parses each line and queues it, until the stream or the queue closes.
 fn forward(stream: impl Read, queue: &mpsc::Sender<Output>, parse: fn(String) -> Option<Output>) {
-    let mut outputs = BufReader::new(stream).lines().map_while(Result::ok).filter_map(parse);
-    let _ = outputs.try_for_each(|output| queue.blocking_send(output));
+    for output in BufReader::new(stream).lines().map_while(Result::ok).filter_map(parse) {
+        if queue.blocking_send(output).is_err() {
+            return;
+        }
+    }
 }

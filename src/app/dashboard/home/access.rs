@@ -52,13 +52,17 @@ pub(super) fn is_same(given: &[u8], secret: &str) -> bool {
     blake3::hash(given) == blake3::hash(secret.as_bytes())
 }
 
+fn random(length: usize) -> Result<String, PageError> {
+    random_text(length).map_err(|error| PageError::Failed(format!("no random numbers: {error}")))
+}
+
+fn refuse(text: &'static str) -> Option<Response> {
+    Some((StatusCode::FORBIDDEN, text).into_response())
+}
+
 impl Access {
     pub(crate) fn new(at: SocketAddr, projects: &Path) -> Result<Self, PageError> {
-        let random = |length| {
-            random_text(length)
-                .map_err(|error| PageError::Failed(format!("no random numbers: {error}")))
-        };
-        let password = (!at.ip().is_loopback()).then(|| random(PASSWORD_LENGTH)).transpose()?;
+        let password = if at.ip().is_loopback() { None } else { Some(random(PASSWORD_LENGTH)?) };
         Ok(Self { at, token: random(TOKEN_LENGTH)?, password, ticket: projects.join(TICKET) })
     }
 
@@ -81,13 +85,10 @@ impl Access {
 
     /// Images and downloads have it in their address; a change needs the header.
     fn has_token(&self, request: &Request) -> bool {
-        let in_query =
-            || query_value(request.uri(), "token").filter(|_| request.method() == Method::GET);
-        let given = request
-            .headers()
-            .get(TOKEN_HEADER)
-            .and_then(|token| token.to_str().ok())
-            .or_else(in_query);
+        let mut given = request.headers().get(TOKEN_HEADER).and_then(|token| token.to_str().ok());
+        if given.is_none() && request.method() == Method::GET {
+            given = query_value(request.uri(), "token");
+        }
         given.is_some_and(|given| is_same(given.as_bytes(), &self.token))
     }
 
@@ -99,7 +100,6 @@ impl Access {
 
     /// The answer in place of the one that was asked for; `None` if the request may pass.
     fn objection(&self, peer: SocketAddr, request: &Request) -> Option<Response> {
-        let refuse = |text: &'static str| Some((StatusCode::FORBIDDEN, text).into_response());
         let headers = request.headers();
         let path = request.uri().path();
         if !has_local_host(headers) {
@@ -107,6 +107,7 @@ impl Access {
                 "this page is served only as localhost or by IP address; open the address that ffp2p printed\n",
             );
         }
+
         let own_origin =
             headers.get(header::HOST).map(|host| [b"http://", host.as_bytes()].concat());
         if headers
@@ -117,6 +118,7 @@ impl Access {
                 "other sites cannot use this page; open the address that ffp2p printed\n",
             );
         }
+
         let is_remote = !peer.ip().to_canonical().is_loopback();
         if is_remote && !self.has_password(request) {
             let challenge = [(header::WWW_AUTHENTICATE, "Basic realm=\"ffp2p\"")];
@@ -125,6 +127,7 @@ impl Access {
                     .into_response(),
             );
         }
+
         if self.has_token(request) || path.strip_prefix('/').and_then(asset).is_some() {
             return None;
         }

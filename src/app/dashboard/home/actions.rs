@@ -125,9 +125,10 @@ pub(super) fn answer(session: &Arc<Session>, request: Request) -> Result<Value, 
             json!(project.review()?)
         }
         Action::Stop {} => {
-            let stop =
-                |project: &Project| session.trainer().release(project, "the training was stopped");
-            json!(project().iter().for_each(stop))
+            if let Ok(project) = project() {
+                session.trainer().release(&project, "the training was stopped");
+            }
+            Value::Null
         }
         Action::BeginUpload { files, bytes } => session.begin_upload(files, bytes)?.into(),
         Action::CancelUpload { upload } => session.end_upload(&upload).is_ok().into(),
@@ -160,14 +161,19 @@ fn lock(session: &Arc<Session>, project: &Project, is_locked: bool) -> Result<()
     if project.read_secret()?.is_some() == is_locked {
         return Ok(());
     }
-    let secret = is_locked.then(|| random_text(PASSWORD_LENGTH)).transpose();
+
+    let secret = if is_locked { Some(random_text(PASSWORD_LENGTH).map_err(failed)?) } else { None };
     let mut trainer = session.trainer();
-    project.set_secret(secret.map_err(failed)?)?;
+    project.set_secret(secret)?;
     if trainer.state(project).shared {
         trainer.share_anew(project)?;
     }
     drop(trainer);
-    session.invitation_of(project).map_or(Ok(()), |_| inviting::invite(session, project))
+
+    if session.invitation_of(project).is_some() {
+        inviting::invite(session, project)?;
+    }
+    Ok(())
 }
 
 /// Refuses a change that the project's processes rule out, and ends those that it would break.
@@ -179,10 +185,12 @@ fn make_way(session: &Session, project: &Project, change: &Change) -> Result<(),
     ) {
         session.require_idle(project)?;
     }
+
     if matches!(change, Rename { .. } | Remove {}) {
         session.trainer().release(project, "the project was renamed or deleted");
         session.helper().take_if(|helper| helper.uses(project));
     }
+
     let is_joined =
         session.helper().as_ref().is_some_and(|helper| helper.joined(project).is_some());
     if is_joined && matches!(change, Train { .. } | Tune { .. } | Share { .. } | Invite {}) {
@@ -239,12 +247,16 @@ fn apply(
         Change::Invite {} if session.invitation_of(project).is_some() => Value::Null,
         Change::Invite {} => json!(inviting::invite(session, project)?),
         Change::Uninvite {} => {
-            json!(session.invitation_of(project).map(|_| session.end_invitation()))
+            if session.invitation_of(project).is_some() {
+                session.end_invitation();
+            }
+            Value::Null
         }
         Change::ShowModel { on } => {
-            json!(
-                session.invitation_of(project).map(|open| open.show_model(on, session.projects()))
-            )
+            if let Some(open) = session.invitation_of(project) {
+                open.show_model(on, session.projects());
+            }
+            Value::Null
         }
         Change::RemoveContributor { contributor } => {
             json!(project.remove_contributor(&contributor)?)

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     backbone::FeaturesError,
-    data::{DataError, PredictionInput, PredictionRecord},
+    data::{PredictionInput, PredictionRecord},
     model::{AnswerForm, Model, PredictError, Prediction, RowAnswers, UNLIKE},
     project::Project,
     system::pool::Pool,
@@ -84,6 +84,7 @@ pub(super) fn for_row(session: &Session, model: &Model, table: &[u8]) -> Result<
             Ok::<_, FeaturesError>(())
         });
     answered.map_err(|error| unusable(error.into()))?;
+
     let Some(first) = first else { return refused("fill in a field") };
     Ok(in_json(
         model,
@@ -101,9 +102,9 @@ pub(super) fn for_table(
     let (_folder, file) = as_file(session, table)?;
     let hints = model.spec.hints();
     // The user has never seen the name of the copy.
-    let renamed =
-        |error: DataError| PageError::Usage(error.to_string().replace(&shown_path(&file), NAME));
-    let input = PredictionInput::open(&file, &model.spec.form.table, &hints).map_err(renamed)?;
+    let input = PredictionInput::open(&file, &model.spec.form.table, &hints)
+        .map_err(|error| PageError::Usage(error.to_string().replace(&shown_path(&file), NAME)))?;
+
     let form = AnswerForm::new(&model.spec, None);
     let columns = form.columns();
     let pool = Pool::new(Pool::default_threads(1));
@@ -111,16 +112,18 @@ pub(super) fn for_table(
     let mut shown = Vec::new();
     let answered = input.each_block(|block| {
         let RowAnswers { probabilities: outputs, notes } = model.answer_block(block, &pool)?;
-        let in_words = |PredictionRecord { line, sample, .. }| match sample {
-            Ok(row) => json!({ "line": line, "words": form.in_words(outputs.row(row)), "note": notes[row] }),
-            Err(reason) => json!({ "line": line, "words": null, "note": reason }),
-        };
-        shown.extend(block.records().take(SHOWN_ROWS - shown.len()).map(in_words));
+        for PredictionRecord { line, sample, .. } in block.records().take(SHOWN_ROWS - shown.len()) {
+            shown.push(match sample {
+                Ok(row) => json!({ "line": line, "words": form.in_words(outputs.row(row)), "note": notes[row] }),
+                Err(reason) => json!({ "line": line, "words": null, "note": reason }),
+            });
+        }
         let cells = outputs.rows().into_iter().map(|row| form.cells(row, input.has_decimal_commas()));
         csv.extend(block.answered(columns.len(), cells));
         Ok::<_, FeaturesError>(())
     });
     answered.map_err(|error| unusable(error.into()))?;
+
     Ok(
         json!({ "count": input.count(), "rows": shown, "remarks": input.remarks(), "csv": String::from_utf8_lossy(&csv) }),
     )

@@ -33,18 +33,13 @@ const SIGLIP_DOWNLOAD: &str = "SigLIP (372 MB, Apache 2.0)";
 
 /// A text that differs whenever the page must show these projects anew.
 pub(super) fn pulse(session: &Session, projects: &[Project]) -> String {
-    let project = |project: &Project| {
+    let states = projects.iter().map(|project| {
         let state = session.trainer().state(project);
         json!([project.stamp(), state, inviting::company(session, project)])
-    };
+    });
     let helping = session.helper().as_ref().map(Helper::overview);
     let deleted: Vec<_> = session.projects().steps().iter().map(Step::id).collect();
-    let all = json!([
-        session.changes(),
-        deleted,
-        helping,
-        projects.iter().map(project).collect::<Vec<_>>()
-    ]);
+    let all = json!([session.changes(), deleted, helping, states.collect::<Vec<_>>()]);
     blake3::hash(all.to_string().as_bytes()).to_string()
 }
 
@@ -60,7 +55,7 @@ pub(super) fn overview(session: &Session) -> Value {
     let projects = session.projects().list();
     let runs = kept_runs();
     let pulse = pulse(session, &projects);
-    let project = |project: &Project| {
+    let listed = projects.iter().map(|project| {
         let classes = project.classes();
         let state = session.trainer().state(project);
         let photos: usize = classes.iter().map(|class| class.photos.len()).sum();
@@ -69,7 +64,8 @@ pub(super) fn overview(session: &Session) -> Value {
             "trained": project.model_path().exists(), "process": state.process, "shared": state.shared,
             "invited": session.invitation_of(project).is_some(),
         })
-    };
+    });
+
     let mut models = Vec::new();
     let mut owned = Vec::new();
     for project in &projects {
@@ -85,31 +81,33 @@ pub(super) fn overview(session: &Session) -> Value {
             json!({ "run": run.short(), "name": project.name(), "project": project.id(), "about": about, "changed": trained.is_changed(), "task": spec.task() }),
         );
     }
-    let of_run = |run: &KeptRun| {
+
+    let helping = session.helper().as_ref().map(Helper::overview);
+    for run in runs.iter().filter(|run| run.is_complete() && !owned.contains(&run.id())) {
         let summary = Summary::of(run);
         let facts = summary.facts(Some(&run.spec));
-        json!({
+        models.push(json!({
             "run": run.id().short(), "name": summary.name, "about": summary.in_words(&run.spec),
             "classes": facts.classes.map(|names| listed_names(&names)), "accuracy": facts.accuracy,
             "task": run.spec.task(), "metrics": facts.metrics,
-        })
-    };
-    let helping = session.helper().as_ref().map(Helper::overview);
-    let others = runs.iter().filter(|run| run.is_complete() && !owned.contains(&run.id()));
-    models.extend(others.map(of_run));
+        }));
+    }
+
     json!({
-        "helping": helping, "pulse": pulse, "projects": projects.iter().map(project).collect::<Vec<_>>(),
+        "helping": helping, "pulse": pulse, "projects": listed.collect::<Vec<_>>(),
         "models": models,
         "deleted": session.projects().steps().iter().map(step).collect::<Vec<_>>(),
     })
 }
 
+/// A column of the table, from the inputs that it gives.
+fn column(inputs: &[Column]) -> Value {
+    let categories: Vec<_> =
+        Column::before_texts(inputs).iter().filter_map(|input| input.text.as_ref()).collect();
+    json!({ "name": Column::source(inputs), "categories": categories, "is_text": inputs[0].is_free_text() })
+}
+
 fn model(project: &Project, trained: &Trained) -> Value {
-    let column = |inputs: &[Column]| {
-        let categories: Vec<_> =
-            Column::before_texts(inputs).iter().filter_map(|input| input.text.as_ref()).collect();
-        json!({ "name": Column::source(inputs), "categories": categories, "is_text": inputs[0].is_free_text() })
-    };
     let form = &trained.model().spec.form;
     json!({
         "hash": trained.model().hash().to_string(), "inputs": Column::by_source(&form.table).map(column).collect::<Vec<_>>(),
@@ -126,12 +124,14 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
     let state = trainer.state(project);
     let is_shareable = trainer.is_shareable(project);
     drop(trainer);
+
     let problem = project.read_secret().err().map(|error| error.to_string());
     let secret = project.read_secret().unwrap_or_default();
     let inherits_secret = secret.is_none() && session.host().secret.is_some();
     // Each shell sets a variable in its own way, so `join` asks for the secret.
     let unlock = if secret.is_some() || inherits_secret { " --secret" } else { "" };
     let join = format!("ffp2p join --run={}{unlock}", run_name(project));
+
     let steps = project.steps();
     let job = project.job();
     let has_deletions = !steps.iter().all(Step::is_move);
@@ -145,11 +145,13 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
         })
     });
     let joined = session.helper().as_ref().and_then(|helper| helper.joined(project));
+
     let trained = project.trained().ok();
     let loaded = trained.as_ref().map(Trained::model);
     let network = project.network_with(loaded).map(|chosen| {
         json!({ "chosen": chosen, "of_model": loaded.and_then(NetworkChoice::of_model), "is_changing": project.is_changing_network() })
     });
+
     json!({
         "invitation": invitation, "contributors": inviting::contributors(session, project), "joined": joined,
         "name": project.name(), "id": project.id(), "pulse": pulse, "folder": project.path().display().to_string(),
@@ -166,22 +168,28 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
 /// The rows of a QR code, with `#` for a dark module.
 fn qr_code(text: &str) -> Vec<String> {
     let Ok(code) = QrCode::encode_text(text, QrCodeEcc::Medium) else { return Vec::new() };
-    let row = |y| (0..code.size()).map(|x| if code.get_module(x, y) { '#' } else { ' ' }).collect();
-    (0..code.size()).map(row).collect()
+    (0..code.size())
+        .map(|y| (0..code.size()).map(|x| if code.get_module(x, y) { '#' } else { ' ' }).collect())
+        .collect()
 }
 
 /// The seconds that training will take, and the download that it needs first.
 pub(super) fn estimate(project: &Project) -> Result<Value, PageError> {
     let (encoder, text_seconds) = project.text_encoding().unzip();
     let seconds = project.estimate_with(text_seconds)?;
+
     let weights = project.next_weights(Fallback::Refused);
     let missing = if project.needs_backbone() { missing_networks(&weights) } else { Vec::new() };
     let files: Vec<HubFile> = missing.iter().filter_map(HubFile::of).collect();
-    let download = (!files.is_empty()).then(|| HubFile::describe(&files));
-    let lacks_siglip = weights == siglip() && !missing.is_empty();
-    let download = lacks_siglip.then(|| SIGLIP_DOWNLOAD.to_owned()).or(download);
     let encoder = encoder.and_then(|id| missing_networks(&id).pop());
-    let download = download.or(encoder.map(|id| Features::of(&id).to_string()));
+    let download = if weights == siglip() && !missing.is_empty() {
+        Some(SIGLIP_DOWNLOAD.to_owned())
+    } else if !files.is_empty() {
+        Some(HubFile::describe(&files))
+    } else {
+        encoder.map(|id| Features::of(&id).to_string())
+    };
+
     Ok(
         json!({ "seconds": seconds, "download": download, "tuning": tuning(project), "tuning_from": tuning_from(project) }),
     )
@@ -199,8 +207,12 @@ fn tuning(project: &Project) -> Option<String> {
     if project.job().is_some_and(|job| job.is_finished() && job.given().settings.tune.is_some()) {
         return None;
     }
+    let accuracy = project.quick_accuracy()?;
     // The score of one network says little about the other.
-    let accuracy = project.quick_accuracy().filter(|_| !project.is_changing_network())?;
+    if project.is_changing_network() {
+        return None;
+    }
+
     let side = project.photo_side().ok()?;
     let threads = Pool::default_threads(1);
     let words = offer(&project.quick_backbone()?, accuracy, project.photo_count(), side, threads)?;

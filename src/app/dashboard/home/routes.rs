@@ -13,7 +13,7 @@ use axum::{
     Router,
     body::{Body, Bytes},
     extract::{DefaultBodyLimit, Path, Query, State},
-    http::{StatusCode, header},
+    http::header,
     middleware::from_fn_with_state,
     response::{IntoResponse, Response},
     routing::{get, post},
@@ -34,7 +34,7 @@ use super::{
 };
 use crate::{
     app::{
-        dashboard::{HOME, asset},
+        dashboard::{HOME, assets::serve_asset},
         own_program,
     },
     data::MAX_FILE,
@@ -74,10 +74,9 @@ impl Parameters {
 type Shared = State<Arc<Session>>;
 
 pub(crate) fn routes(session: Arc<Session>, access: Arc<Access>) -> Router {
-    let file = |Path(name): Path<String>| async move { asset(&name).ok_or(StatusCode::NOT_FOUND) };
     Router::new()
         .route("/", get(|| async { HOME }))
-        .route("/{*name}", get(file))
+        .route("/{*name}", get(serve_asset))
         .route("/do", post(act).layer(DefaultBodyLimit::max(MAX_ACTION_BYTES)))
         .route("/upload", post(upload))
         .route("/predict", post(predict).layer(DefaultBodyLimit::max(MAX_FILE as usize)))
@@ -182,6 +181,7 @@ async fn download(
         block_in_place(|| (&file).take(PIECE).read_to_end(&mut piece))?;
         Ok::<_, io::Error>((!piece.is_empty()).then_some((piece, (file, folder))))
     });
+
     // An exported page must never run with the rights of this one.
     let kind = [
         (header::CONTENT_TYPE, "application/octet-stream"),
@@ -200,11 +200,12 @@ fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), Page
     let named = asked.project(session).ok();
     let stem = named.as_ref().map_or("model", Project::name);
     let path = folder.path().join(format!("{stem}.{}", asked.format));
-    let has_run = |project: &Project| {
-        project.model().is_ok_and(|model| Some(model.spec.run_id().short()) == asked.run)
-    };
-    let owner =
-        asked.run.as_ref().and_then(|_| session.projects().list().into_iter().find(has_run));
+
+    let owner = asked.run.as_ref().and_then(|run| {
+        let mut projects = session.projects().list().into_iter();
+        projects
+            .find(|project| project.model().is_ok_and(|model| model.spec.run_id().short() == *run))
+    });
     if let Some(project) = owner {
         session.model(&project)?.save(&path)?;
     } else if let Some(run) = &asked.run {

@@ -92,7 +92,9 @@ impl Session {
 
     /// Ends all that other machines see. The invitation goes first, so that its machines finish a training by themselves.
     pub(crate) fn close(&self) {
-        self.invitation.lock().take().iter().for_each(|invitation| invitation.suspend());
+        if let Some(invitation) = self.invitation.lock().take() {
+            invitation.suspend();
+        }
         self.trainer().end("the page was closed");
         *self.helper() = None;
     }
@@ -108,7 +110,9 @@ impl Session {
 
     pub(super) fn replace_invitation(&self, new: Option<OpenInvitation>) {
         let old = std::mem::replace(&mut *self.invitation.lock(), new.map(Arc::new));
-        old.iter().for_each(|invitation| invitation.end());
+        if let Some(old) = old {
+            old.end();
+        }
     }
 
     /// Ends the invitation, and the sharing that it began.
@@ -198,9 +202,12 @@ impl Session {
     pub(super) fn model(&self, project: &Project) -> Result<Arc<Model>, PageError> {
         let state = project.model_stamp();
         let mut loaded = self.model.lock();
-        if let Some(loaded) = loaded.as_ref().filter(|loaded| loaded.state == state) {
+        if let Some(loaded) = &*loaded
+            && loaded.state == state
+        {
             return Ok(Arc::clone(&loaded.model));
         }
+
         let model = Arc::new(project.model()?);
         for spec in model.specs() {
             load_backbone(

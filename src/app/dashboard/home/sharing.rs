@@ -15,7 +15,7 @@ use super::{
     training::{Audience, Phase, Training},
 };
 use crate::{
-    project::{Examples, Init, Project, Projects, TrainingJob},
+    project::{Examples, Init, Project, Projects},
     text::shown,
 };
 
@@ -77,8 +77,10 @@ impl Trainer {
 
     /// Ends the present process, unless it trains another project.
     fn make_way(&mut self, project: &Project, why: &str) -> Result<(), PageError> {
-        let other = self.training.as_ref().filter(|_| self.of(project).is_none());
-        if let Some(other) = other.filter(|other| other.phase() == Phase::Training) {
+        if self.of(project).is_none()
+            && let Some(other) = &self.training
+            && other.phase() == Phase::Training
+        {
             let name = shown(other.project().name());
             return refused(format!("{name} is training; wait for the end, or stop it"));
         }
@@ -96,12 +98,14 @@ impl Trainer {
     ) -> Result<(), PageError> {
         let network = self.audience(project)?;
         self.make_way(project, "another training began")?;
-        let is_federated = |job: TrainingJob| !job.is_finished() && job.federation().is_some();
+
         // An interrupted federated run cannot go on without its machines.
-        let is_stranded =
-            beginning == Init::Continue && !has_company && project.job().is_some_and(is_federated);
+        let is_stranded = beginning == Init::Continue
+            && !has_company
+            && project.job().is_some_and(|job| !job.is_finished() && job.federation().is_some());
         let beginning = if is_stranded { Init::Afresh } else { beginning };
         let job = project.begin_job(beginning)?;
+
         let audience = if has_company { network } else { Audience::Nobody };
         self.training = Some(Training::start(job, audience, has_company, &self.host)?);
         self.is_invited = has_company;
@@ -111,7 +115,9 @@ impl Trainer {
 
     /// Lets a training begin whose invitation has ended.
     pub(super) fn release_hold(&mut self) {
-        self.training.iter_mut().for_each(Training::release);
+        if let Some(training) = &mut self.training {
+            training.release();
+        }
     }
 
     pub(super) fn training(&mut self, project: &Project) -> Option<&mut Training> {
@@ -132,6 +138,7 @@ impl Trainer {
             self.is_invited = false;
             return Ok(());
         }
+
         self.make_way(project, "another project was shared")?;
         self.is_invited = false;
         self.ended.take_if(|ended| ended.project_id == project.id());
@@ -150,9 +157,12 @@ impl Trainer {
     }
 
     pub(super) fn end_invited_sharing(&mut self) {
-        let shared =
-            self.training.as_ref().filter(|training| self.is_invited && training.is_shared());
-        let Some(project) = shared.map(|training| training.project().clone()) else { return };
+        let Some(training) = &self.training else { return };
+        if !self.is_invited || !training.is_shared() {
+            return;
+        }
+
+        let project = training.project().clone();
         let why = match self.unshare(&project) {
             Ok(()) => "the invitation was ended".to_owned(),
             Err(error) => error.to_string(),
@@ -170,8 +180,9 @@ impl Trainer {
     pub(super) fn unshare(&mut self, project: &Project) -> Result<(), PageError> {
         if self.state(project).shared {
             self.training = None;
-            if let Some(job) =
-                project.job().filter(|job| !job.is_finished() && job.federation().is_none())
+            if let Some(job) = project.job()
+                && !job.is_finished()
+                && job.federation().is_none()
             {
                 self.training = Some(Training::start(job, Audience::Nobody, false, &self.host)?);
             }
@@ -202,13 +213,15 @@ impl Trainer {
         if let Some(why) = training.take_failure_to_serve() {
             self.ended = Some(EndedSharing { project_id: training.project_id().to_owned(), why });
         }
+
         let project = projects.open(training.project().name()).ok();
         let Some(project) = project.filter(|project| project.id() == training.project_id()) else {
             return self.end("the project was renamed or deleted");
         };
-        let Some(training) = self.training.as_ref().filter(|training| training.is_shared()) else {
+        if !training.is_shared() {
             return;
-        };
+        }
+
         let stamp = project.stamp();
         if stamp == self.stamp {
             return;
@@ -264,6 +277,7 @@ pub(super) fn note_fetch(project: &Project, line: &str) {
     all.retain(|earlier| (&earlier.by, &earlier.what) != (&fetch.by, &fetch.what));
     all.insert(0, Fetch { at, ..fetch });
     all.truncate(MAX_FETCHES);
+
     let json = serde_json::json!(all).to_string();
     if let Err(error) = atomic_file::replace(&fetches_path(project), json.as_bytes()) {
         tracing::warn!(%error, "a machine that fetched the project is not listed");

@@ -131,10 +131,13 @@ fn follow(
         if let Event::Saved { file, .. } = &event {
             saved = Some(PathBuf::from(file));
         }
-        log.iter_mut().for_each(|log| log.on_event(&event));
+        if let Some(log) = &mut log {
+            log.on_event(&event);
+        }
         if let Event::Stage(latest) = event {
             progress = Some(latest);
         }
+
         let Some(log) = log.take_if(|_| matches!(event, Event::Done { .. })) else { continue };
         if let Err(error) = job.finish(saved.as_deref()) {
             status.lock().phase = Phase::Failed(error.to_string());
@@ -153,6 +156,10 @@ fn follow(
     log.is_none()
 }
 
+fn cannot_start(error: io::Error) -> PageError {
+    PageError::Failed(format!("cannot start the training: {error}"))
+}
+
 impl Training {
     pub(super) fn start(
         job: TrainingJob,
@@ -160,16 +167,17 @@ impl Training {
         is_held: bool,
         host: &Host,
     ) -> Result<Self, PageError> {
-        let failed =
-            |error: io::Error| PageError::Failed(format!("cannot start the training: {error}"));
         let project = job.project();
-        let mut log = (!job.is_finished())
-            .then(|| Logged::appending(&project.log_path()))
-            .transpose()
-            .map_err(|error| PageError::Usage(error.to_string()))?;
-        log.iter_mut().for_each(|log| log.on_run_name(&run_name(project)));
-        let mut command = command(&job, &audience).map_err(failed)?;
+        let mut log = None;
+        if !job.is_finished() {
+            let opened = Logged::appending(&project.log_path())
+                .map_err(|error| PageError::Usage(error.to_string()))?;
+            log.insert(opened).on_run_name(&run_name(project));
+        }
+
+        let mut command = command(&job, &audience).map_err(cannot_start)?;
         command.args(&host.flags).args(is_held.then_some("--hold"));
+
         let phase = if log.is_some() { Phase::Training } else { Phase::Serving };
         let status = Status { phase, is_running: true, node: None, complaint: None };
         let status = Arc::new(Mutex::new(status));
@@ -186,7 +194,7 @@ impl Training {
                 status.phase = Phase::Failed(complaint);
             }
         })
-        .map_err(failed)?;
+        .map_err(cannot_start)?;
         Ok(Self { project_id: project.id(), job, audience, is_held, child, status })
     }
 
@@ -220,7 +228,7 @@ impl Training {
 
     /// `None` unless it is shared and has read its data.
     pub(super) fn announced(&self) -> Option<Announced> {
-        self.is_shared().then(|| self.status.lock().node.clone())?
+        if self.is_shared() { self.status.lock().node.clone() } else { None }
     }
 
     pub(super) fn job(&self) -> &TrainingJob {
@@ -240,7 +248,8 @@ impl Training {
 
     /// Why a node that had a finished run to serve has ended, once.
     pub(super) fn take_failure_to_serve(&self) -> Option<String> {
-        self.status.lock().complaint.take().filter(|_| self.audience != Audience::Nobody)
+        let complaint = self.status.lock().complaint.take();
+        if self.audience == Audience::Nobody { None } else { complaint }
     }
 }
 

@@ -55,6 +55,13 @@ fn unwritable(error: io::Error) -> PageError {
     PageError::Failed(format!("the files cannot be stored: {error}; check that the disk has room"))
 }
 
+fn create_with_folders(file: &Path) -> io::Result<File> {
+    if let Some(folder) = file.parent() {
+        fs::create_dir_all(folder)?;
+    }
+    File::create_new(file)
+}
+
 impl Upload {
     pub(super) fn begin(parent: &Path, files: u64, bytes: u64) -> Result<Self, PageError> {
         if files > MAX_PHOTOS as u64 || bytes > MAX_BYTES {
@@ -75,12 +82,13 @@ impl Upload {
 
     /// Creates the file for a relative path with `/` between its parts. It never replaces an earlier one.
     pub(super) fn create(&self, path: &str) -> Result<File, PageError> {
-        // A folder may name a class, which keeps every character.
-        let folder =
-            |name: &str| if is_hidden(name) { file_name(name) } else { class_folder(name) };
         let mut parts: Vec<&str> = path.split('/').collect();
         let name = parts.pop().map(file_name).unwrap_or_default();
-        let parts: Vec<String> = parts.into_iter().map(folder).chain([name.clone()]).collect();
+        // A folder may name a class, which keeps every character.
+        let folders = parts
+            .into_iter()
+            .map(|part| if is_hidden(part) { file_name(part) } else { class_folder(part) });
+        let parts: Vec<String> = folders.chain([name.clone()]).collect();
         // `file_name` leaves nothing of `.` and `..`.
         if parts.len() > MAX_DEPTH || parts.iter().any(String::is_empty) {
             return Err(PageError::Usage(format!(
@@ -88,6 +96,7 @@ impl Upload {
                 shown(path)
             )));
         }
+
         let number = take(&self.files_left, 1)?.to_string();
         let is_container = parts.len() == 1
             && CONTAINERS.iter().any(|ending| path.to_lowercase().ends_with(ending));
@@ -99,11 +108,11 @@ impl Upload {
             folders => file.join(folders.join("/")).join(format!("({number})")).join(&name),
         };
         file.extend(&parts);
-        let create = |file: &Path| {
-            file.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| File::create_new(file))
-        };
-        match create(&file) {
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => create(&second),
+
+        match create_with_folders(&file) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                create_with_folders(&second)
+            }
             created => created,
         }
         .map_err(unwritable)
@@ -125,9 +134,12 @@ impl Upload {
         take(&self.files_left, 1)?;
         take(&self.bytes_left, file.len() as u64)?;
         let mut slot = self.sorter.lock();
-        let open = || Sorter::open(model, &self.folder.path().join("sorted"));
-        let sorter = slot.take().map_or_else(open, Ok).map_err(unwritable)?;
-        let sorter = slot.insert(sorter);
+        let sorter = match &mut *slot {
+            Some(sorter) => sorter,
+            None => slot.insert(
+                Sorter::open(model, &self.folder.path().join("sorted")).map_err(unwritable)?,
+            ),
+        };
         sorter.place(&self.source(path), file, prediction).map_err(unwritable)?;
         Ok(sorter.folder_for(prediction) == Sorter::UNSURE)
     }
@@ -139,11 +151,10 @@ impl Upload {
 
     /// Moves a sorted photo to the class that the user has chosen.
     pub(super) fn correct(&self, path: &str, file: &[u8], class: &str) -> Result<(), PageError> {
-        self.sorter
-            .lock()
-            .iter_mut()
-            .try_for_each(|sorter| sorter.correct(&self.source(path), file, class))
-            .map_err(unwritable)
+        if let Some(sorter) = self.sorter.lock().as_mut() {
+            sorter.correct(&self.source(path), file, class).map_err(unwritable)?;
+        }
+        Ok(())
     }
 
     /// Writes the sorted photos as a zip of folders.
@@ -155,24 +166,35 @@ impl Upload {
     /// Each archive or table, and the folders of all other files. Loose photos count only for a class.
     /// A table that comes with other files moves to them, because it may list their labels.
     pub(super) fn sources(&self, has_class: bool) -> Vec<PathBuf> {
-        let files = Some(self.folder.path().join("files")).filter(|folder| folder.exists());
-        let stays = |entry: &fs::DirEntry| {
-            let beside = files.as_ref().filter(|_| is_table(&entry.path()));
-            beside.is_none_or(|files| {
-                atomic_file::rename(entry.path(), files.join(entry.file_name())).is_err()
-            })
-        };
-        let single = fs::read_dir(self.folder.path().join("single")).into_iter().flatten();
-        let single: Vec<_> = single.flatten().filter(stays).collect();
-        let same =
-            Some(self.folder.path().join(SAME)).filter(|folder| has_class && folder.exists());
-        single.iter().map(|entry| entry.path()).chain(files).chain(same).collect()
+        let files = self.folder.path().join("files");
+        let has_files = files.exists();
+        let mut sources = Vec::new();
+        for entry in fs::read_dir(self.folder.path().join("single")).into_iter().flatten().flatten()
+        {
+            let path = entry.path();
+            let has_moved = has_files
+                && is_table(&path)
+                && atomic_file::rename(&path, files.join(entry.file_name())).is_ok();
+            if !has_moved {
+                sources.push(path);
+            }
+        }
+
+        if has_files {
+            sources.push(files);
+        }
+        let same = self.folder.path().join(SAME);
+        if has_class && same.exists() {
+            sources.push(same);
+        }
+        sources
     }
 
     /// A message without the temporary folder, which means nothing to the user.
     pub(super) fn without_folder(&self, message: &str) -> String {
-        let inside = |name: &str| self.folder.path().join(name).display().to_string();
-        message.replace(&inside("single/"), "").replace(&inside("files"), "these files")
+        let [single, files] =
+            ["single/", "files"].map(|name| self.folder.path().join(name).display().to_string());
+        message.replace(&single, "").replace(&files, "these files")
     }
 }
 

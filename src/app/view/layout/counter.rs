@@ -12,6 +12,19 @@ use crate::{
     text::thousands,
 };
 
+fn render(label: &str, noun: &str, state: &ProgressState) -> String {
+    let mut figures = Vec::new();
+    let left = state.eta();
+    if !left.is_zero() {
+        figures.push(time_left(left.as_secs_f64()));
+    }
+    let all = state.len().unwrap_or(0);
+    figures.push(format!("{} of {} {noun}", thousands(state.pos()), thousands(all)));
+
+    let percent = (100.0 * state.fraction()) as u64;
+    progress_line(label, percent, &figures, Term::stderr().size().1.into())
+}
+
 /// Its clones share the bar.
 #[derive(Clone)]
 pub(crate) struct Counter {
@@ -23,27 +36,15 @@ pub(crate) struct Counter {
 impl Counter {
     /// `noun` is a plural.
     pub(crate) fn new(label: &'static str, noun: &'static str, is_wanted: bool) -> Self {
-        let line = move |state: &ProgressState, out: &mut dyn Write| {
-            let left = Some(state.eta()).filter(|left| !left.is_zero());
-            let left = left.map(|left| time_left(left.as_secs_f64()));
-            let count = format!(
-                "{} of {} {noun}",
-                thousands(state.pos()),
-                thousands(state.len().unwrap_or(0))
-            );
-            let figures = Vec::from_iter(left.into_iter().chain([count]));
-            let percent = (100.0 * state.fraction()) as u64;
-            let _ = out.write_str(&progress_line(
-                label,
-                percent,
-                &figures,
-                Term::stderr().size().1.into(),
-            ));
-        };
         let style =
             ProgressStyle::with_template("{line}").unwrap_or_else(|_| ProgressStyle::default_bar());
         let bar = ProgressBar::hidden()
-            .with_style(style.with_key("line", line))
+            .with_style(style.with_key(
+                "line",
+                move |state: &ProgressState, out: &mut dyn Write| {
+                    let _ = out.write_str(&render(label, noun, state));
+                },
+            ))
             .with_finish(ProgressFinish::AndClear);
         Self {
             bar,

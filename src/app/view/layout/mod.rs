@@ -87,10 +87,11 @@ impl StatusLine {
     /// Paths, addresses and `commands` stay whole, so that they can be copied.
     fn render_with(&self, style: Style, columns: usize) -> String {
         let text = escaped(&self.text);
-        let glue = |(index, part): (usize, &str)| {
+        let parts = text.split('`').enumerate().map(|(index, part)| {
             if index % 2 == 1 { part.replace(' ', NO_BREAK_SPACE) } else { part.to_owned() }
-        };
-        let glued = Vec::from_iter(text.split('`').enumerate().map(glue)).join("`");
+        });
+        let glued = Vec::from_iter(parts).join("`");
+
         let options = Options::new(columns.saturating_sub(MARGIN))
             .break_words(false)
             .word_splitter(WordSplitter::NoHyphenation);

@@ -49,14 +49,15 @@ impl<const N: usize> Table<N> {
 
     fn render(&self, columns: usize) -> String {
         let widths = self.widths(columns);
-        let fit = |(column, cell): (usize, &String)| {
-            let side = if column < self.word_columns { Alignment::Left } else { Alignment::Right };
-            pad_str(&without_middle(cell, widths[column]), widths[column], side, None).into_owned()
-        };
         let mut text = String::new();
         for (number, row) in self.rows.iter().enumerate() {
-            let line =
-                style(Vec::from_iter(row.iter().enumerate().map(fit)).join(&" ".repeat(GAP)));
+            let cells = row.iter().enumerate().map(|(column, cell)| {
+                let side =
+                    if column < self.word_columns { Alignment::Left } else { Alignment::Right };
+                pad_str(&without_middle(cell, widths[column]), widths[column], side, None)
+                    .into_owned()
+            });
+            let line = style(Vec::from_iter(cells).join(&" ".repeat(GAP)));
             text += &format!("{}\n", if number == 0 { line.bold() } else { line });
         }
         text

@@ -76,11 +76,12 @@ impl Devices {
     fn connect(&self, device: Device, now: Instant) -> bool {
         let mut all = self.0.lock();
         all.retain(|_, share| share.connections > 0 || share.allowance(now) < BURST);
-        let is_full = all.len() >= MAX_DEVICES && !all.contains_key(&device)
+        let is_full = (all.len() >= MAX_DEVICES && !all.contains_key(&device))
             || all.values().map(|share| share.connections).sum::<usize>() >= MAX_ALL_CONNECTIONS;
         if is_full {
             return false;
         }
+
         let share = all.entry(device).or_insert_with(|| Share {
             connections: 0,
             uploads: Arc::new(Semaphore::new(MAX_UPLOADS)),

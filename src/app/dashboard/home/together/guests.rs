@@ -18,7 +18,6 @@ use axum::{
     routing::{get, post},
 };
 use ffp2p_net::Listen;
-use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -64,6 +63,7 @@ const OUTSIDE: &str =
     "this device is outside the host's network; join the same Wi-Fi as the host\n";
 const ONLY_PHOTOS: &str =
     "guests can only add and remove their own photos; open the link that the host shows\n";
+const FORBIDDEN: (StatusCode, &str) = (StatusCode::FORBIDDEN, ONLY_PHOTOS);
 
 #[derive(Debug)]
 struct Guests {
@@ -92,12 +92,11 @@ pub(super) fn serve(session: &Arc<Session>) -> Result<SocketAddr, PageError> {
     if let Some(server) = &*running {
         return Ok(server.address);
     }
+
     let ip = listen_ip(&session.host().visitor.listen);
-    let bind = |port| TcpListener::bind((ip, port));
-    let cannot = |error| {
-        failed(format!("guests cannot be served ({error}); check the network, and try again"))
-    };
-    let listener = bind(PORT).or_else(|_| bind(0)).map_err(cannot)?;
+    let listener = TcpListener::bind((ip, PORT))
+        .or_else(|_| TcpListener::bind((ip, 0)))
+        .map_err(cannot_serve)?;
     let devices = Arc::<Devices>::default();
     let guests = Guests {
         session: Arc::clone(session),
@@ -106,9 +105,17 @@ pub(super) fn serve(session: &Arc<Session>) -> Result<SocketAddr, PageError> {
         predicting: Mutex::default(),
         decoding: Mutex::default(),
     };
-    let limit = |listener| BoundedListener { listener, devices };
-    let server = Server::start(runtime()?, listener, limit, routes(Arc::new(guests)));
-    Ok(running.insert(server.map_err(cannot)?).address)
+    let server = Server::start(
+        runtime()?,
+        listener,
+        |listener| BoundedListener { listener, devices },
+        routes(Arc::new(guests)),
+    );
+    Ok(running.insert(server.map_err(cannot_serve)?).address)
+}
+
+fn cannot_serve(error: std::io::Error) -> PageError {
+    failed(format!("guests cannot be served ({error}); check the network, and try again"))
 }
 
 /// Of the addresses that `--listen` names, the one that phones are most likely to reach.
@@ -122,11 +129,11 @@ fn listen_ip(listen: &Listen) -> IpAddr {
     named.unwrap_or(Ipv4Addr::UNSPECIFIED.into())
 }
 
+async fn file(Path(name): Path<String>) -> Response {
+    asset(&name).ok_or(FORBIDDEN).into_response()
+}
+
 fn routes(guests: Arc<Guests>) -> Router {
-    let refuse = || async { (StatusCode::FORBIDDEN, ONLY_PHOTOS) };
-    let file = |Path(name): Path<String>| async move {
-        asset(&name).ok_or((StatusCode::FORBIDDEN, ONLY_PHOTOS))
-    };
     Router::new()
         .route("/files/{*name}", get(file))
         .route("/{token}", get(page))
@@ -136,8 +143,8 @@ fn routes(guests: Arc<Guests>) -> Router {
         .route("/{token}/predict", post(predict))
         .route("/{token}/thumbnail", get(thumbnail))
         .route("/{token}/remove", post(remove))
-        .fallback(refuse)
-        .method_not_allowed_fallback(refuse)
+        .fallback(|| async { FORBIDDEN })
+        .method_not_allowed_fallback(|| async { FORBIDDEN })
         .layer(from_fn_with_state(Arc::clone(&guests), guard))
         .with_state(guests)
 }
@@ -152,8 +159,12 @@ async fn guard(
     add_security_headers(if device == Device::Outside {
         (StatusCode::FORBIDDEN, OUTSIDE).into_response()
     } else if guests.devices.allows_request(device, Instant::now()) {
-        let uploads = guests.devices.uploads(device).filter(|_| request.method() == Method::POST);
-        let _turn = OptionFuture::from(uploads.map(Semaphore::acquire_owned)).await;
+        let _turn = match guests.devices.uploads(device) {
+            Some(uploads) if request.method() == Method::POST => {
+                Some(uploads.acquire_owned().await)
+            }
+            _ => None,
+        };
         next.run(request).await
     } else {
         (StatusCode::TOO_MANY_REQUESTS, "that is too much at once; wait a moment\n").into_response()
@@ -242,6 +253,7 @@ async fn name(
                 "this network address has given enough names; go on under one of them, or ask for a new link",
             );
         }
+
         guests.session.change(|| {
             let enrolled = guests.project(&token)?.enrol(&id_of(&key), &name, Kind::Guest);
             plainly(invitation.note(enrolled))
@@ -331,6 +343,7 @@ async fn add(
         let decoding = shared.decoding.lock();
         let photo = plainly(Project::check_photo(&file))?;
         drop(decoding);
+
         shared.session.change(|| {
             let (project, guest) = shared.guest(&token, &asked.key)?;
             let name = invitation.note(project.receive_photo(&guest, &asked.class, &photo));

@@ -124,7 +124,10 @@ fn note_room(target: &JoinTarget, event: &Event, room: &mut Option<Room>) {
     } else {
         return;
     }
-    if let Some(Err(error)) = room.as_ref().map(|room| project.note_room(room)) {
+
+    if let Some(room) = room
+        && let Err(error) = project.note_room(room)
+    {
         tracing::warn!(%error, "the origin of the model is not noted");
     }
 }
@@ -137,7 +140,7 @@ fn follow(stdout: ChildStdout, target: &JoinTarget, status: &Mutex<Status>) {
     let mut is_over = false;
     for line in BufReader::new(stdout).lines().map_while(Result::ok) {
         let Ok(event) = serde_json::from_str::<Event>(&line) else { continue };
-        if let Some(project) = project.filter(|_| matches!(event, Event::Ready { .. })) {
+        if let (Some(project), Event::Ready { .. }) = (project, &event) {
             // Without a log, the page only shows less.
             log = project
                 .restart_log()
@@ -149,11 +152,19 @@ fn follow(stdout: ChildStdout, target: &JoinTarget, status: &Mutex<Status>) {
         {
             tracing::warn!(%error, "the classes do not follow those of the host");
         }
-        let kind = serde_json::from_str(&line).ok().and_then(|note: Note| note.kind);
         note_room(target, &event, &mut room);
-        log.iter_mut().for_each(|log| log.on_event(&event));
-        log.take_if(|_| matches!(event, Event::Done { .. } | Event::Stopped(_)));
-        if let Some(words) = in_words(&event, kind, &mut steps).filter(|_| !is_over) {
+
+        if let Some(log) = &mut log {
+            log.on_event(&event);
+        }
+        if matches!(event, Event::Done { .. } | Event::Stopped(_)) {
+            log = None;
+        }
+
+        let kind = serde_json::from_str(&line).ok().and_then(|note: Note| note.kind);
+        if let Some(words) = in_words(&event, kind, &mut steps)
+            && !is_over
+        {
             status.lock().words = words;
         }
         // Only an invitation goes on after its run. Elsewhere a late note would hide the outcome.
@@ -170,10 +181,11 @@ impl Helper {
     ) -> Result<Self, PageError> {
         let mut command =
             own_program::command(&["join", "--json", "--stop-on-eof"]).map_err(failed)?;
-        command
-            .args(target.flags())
-            .args(&host.flags)
-            .envs(secret.iter().map(|secret| (SECRET_VARIABLE, secret)));
+        command.args(target.flags()).args(&host.flags);
+        if let Some(secret) = &secret {
+            command.env(SECRET_VARIABLE, secret);
+        }
+
         let words = if matches!(target, JoinTarget::AnyRun) {
             "waiting for a run"
         } else {

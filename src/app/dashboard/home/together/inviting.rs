@@ -15,7 +15,7 @@ use crate::{
         http::or_loopback,
     },
     node::joining::network::defaults::on_any_port,
-    project::{Contributor, Init, Project},
+    project::{Init, Project},
     text::shown,
 };
 
@@ -55,6 +55,7 @@ fn open(
             "others can add only photos; invite them to a project of photos".to_owned(),
         ));
     }
+
     let mut network = session.host().with_secret(project.read_secret()?.as_deref())?;
     // A training may need the addresses that the user named.
     network = match network.listen {
@@ -62,6 +63,7 @@ fn open(
         Listen::At(_) => on_any_port(&network),
     };
     let at = or_loopback(lan_address(guests::serve(session)?));
+
     if let Some(open) = session.invitation_of(project) {
         // Its port is needed again. Guests go on with it until it is replaced.
         open.end();
@@ -122,11 +124,12 @@ pub(in crate::app::dashboard::home) fn contributors(
 ) -> Vec<Value> {
     let mut photos = project.contributed();
     let present = company(session, project);
-    let shown = |contributor: &Contributor| {
+    let contributors = project.contributors();
+    let listed = contributors.iter().map(|contributor| {
         json!({
             "id": contributor.id(), "name": contributor.name(), "kind": contributor.kind(), "photos": photos.remove(contributor.id()).unwrap_or_default(),
             "waiting": project.waiting(contributor), "present": present.iter().any(|id| id == contributor.id()),
         })
-    };
-    project.contributors().iter().map(shown).collect()
+    });
+    listed.collect()
 }

@@ -52,6 +52,7 @@ pub(in crate::app::dashboard::home) fn runs(
     let network = on_any_port(&session.host().with_secret(secret)?);
     let Discovery { runs, locked, invitations, .. } =
         on_network(async || discover_runs(&network).await)?;
+
     let own = session.invitation().and_then(|invitation| invitation.node());
     let others = invitations.iter().filter(|invitation| Some(invitation.host) != own);
     let invited = others.map(|invitation| {
@@ -61,16 +62,16 @@ pub(in crate::app::dashboard::home) fn runs(
             "run": invitation.id.to_string(), "words": format!("{} invites you to add photos to {}", invitation.host_name, invitation.name), "finished": false,
         })
     });
-    let is_apart = |run: &&FoundRun| {
+    let apart = runs.iter().filter(|run| {
         invitations.iter().all(|invitation| Some(&invitation.name) != run.name().as_ref())
-    };
+    });
     let locked = locked.iter().map(|at| {
         json!({
             "about": format!("a locked run at {at}"), "join": "ffp2p join --secret", "kind": "locked", "name": null,
             "run": null, "words": format!("The machine at {at} needs a secret"), "finished": false,
         })
     });
-    Ok(invited.chain(runs.iter().filter(is_apart).map(of_run)).chain(locked).collect())
+    Ok(invited.chain(apart.map(of_run)).chain(locked).collect())
 }
 
 /// A project with the invitation's classes. The same one serves later invitations of this name and host.
@@ -87,6 +88,7 @@ fn project_for(
         Ok(classes)
     })?;
     let classes = classes.ok_or_else(gone)?;
+
     session.change(|| {
         let key = format!("{} {}", invitation.host_name, invitation.name);
         let project = session.projects().for_invitation(&invitation.name, &key)?;
@@ -115,11 +117,13 @@ pub(in crate::app::dashboard::home) fn join(
         let around = on_network(async || discover_runs(&network).await)?;
         let invitation = around.invitation(Some(&id))?.ok_or_else(gone)?;
         let project =
-            with_photos.then(|| project_for(session, &invitation, &network)).transpose()?;
+            if with_photos { Some(project_for(session, &invitation, &network)?) } else { None };
         name = project.as_ref().map(|project| project.name().to_owned());
         target = JoinTarget::Invitation { id, host: invitation.host_name, project };
     }
-    replace(session, Some(target), secret).map(|()| name)
+
+    replace(session, Some(target), secret)?;
+    Ok(name)
 }
 
 pub(in crate::app::dashboard::home) fn help_with_any(
@@ -136,6 +140,8 @@ fn replace(
 ) -> Result<(), PageError> {
     let mut helper = session.helper();
     *helper = None;
-    *helper = target.map(|target| Helper::start(target, secret, session.host())).transpose()?;
+    if let Some(target) = target {
+        *helper = Some(Helper::start(target, secret, session.host())?);
+    }
     Ok(())
 }

@@ -84,13 +84,13 @@ pub(in crate::app::dashboard::home) struct OpenInvitation {
 }
 
 fn host_state(project: &Project, weights: &BackboneId, state: &State) -> HostState {
-    let class = |class: crate::project::Class| Class {
+    let classes = project.classes_without_photos().into_iter().map(|class| Class {
         id: class.id,
         name: class.name,
         folder: class.folder,
-    };
+    });
     HostState {
-        classes: project.classes_without_photos().into_iter().map(class).collect(),
+        classes: classes.collect(),
         backbone: project.contributors_backbone(weights),
         receipts: state.receipts.clone(),
         round: state.round.as_ref().map(|held| held.round.clone()),
@@ -132,7 +132,9 @@ impl OpenInvitation {
 
     /// Frees its port. Its machines are not told, so they wait for it to open again.
     pub(in crate::app::dashboard::home) fn suspend(&self) {
-        self.inviter.write().take().into_iter().for_each(Inviter::vanish);
+        if let Some(inviter) = self.inviter.write().take() {
+            inviter.vanish();
+        }
     }
 
     fn with_inviter<T: Default>(&self, work: impl FnOnce(&Inviter) -> T) -> T {
@@ -201,7 +203,11 @@ impl OpenInvitation {
 
     /// Remembers for the host's page whether its disk has refused a contribution.
     pub(super) fn note<T>(&self, kept: Result<T, ProjectError>) -> Result<T, ProjectError> {
-        kept.inspect(|_| *self.problem.lock() = None).inspect_err(|error| self.note_fault(error))
+        match &kept {
+            Ok(_) => *self.problem.lock() = None,
+            Err(error) => self.note_fault(error),
+        }
+        kept
     }
 
     pub(super) fn note_fault(&self, error: &ProjectError) {
@@ -230,6 +236,7 @@ impl OpenInvitation {
         let mut state = self.state.lock();
         let members = self.members();
         state.receipts.retain(|id, _| members.iter().any(|member| member.id == *id));
+
         for ConnectedMember { id, name, .. } in members {
             let mut receipt = state.receipts.get(&id).cloned().unwrap_or_default();
             if !state.receipts.contains_key(&id)
@@ -241,6 +248,7 @@ impl OpenInvitation {
                     Err(error) => receipt.refusal = Some(in_words(&error)),
                 });
             }
+
             if let Some(machine) = project.contributor(&id) {
                 receipt.refusal.take_if(|refusal| refusal == TAKEN_OUT);
                 if let Some((blob, bytes)) = self.with_inviter(|inviter| inviter.take_upload(&id)) {
@@ -283,6 +291,7 @@ impl OpenInvitation {
     ) -> HeldRound {
         let same = earlier.filter(|held| held.round.key == node.peer);
         let HeldRound { mut round, hold_ends } = same.unwrap_or_else(|| new_round(node, training));
+
         let is_awaited = |member: &ConnectedMember| {
             member.answered.as_ref() != Some(&round.key)
                 && (round.photos.contains_key(&member.id) || !member.has_photos)
@@ -291,10 +300,12 @@ impl OpenInvitation {
             training.release();
         }
         round.has_begun = !training.is_held();
+
         // Without a review on disk, each call would try to make one.
-        let has_review =
-            || training.phase() == Phase::Serving && training.project().reviewed_photos().is_some();
-        if round.scores.is_none() && has_review() {
+        if round.scores.is_none()
+            && training.phase() == Phase::Serving
+            && training.project().reviewed_photos().is_some()
+        {
             round.scores = training.project().room_scores().ok();
         }
         HeldRound { round, hold_ends }

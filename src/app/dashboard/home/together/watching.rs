@@ -13,9 +13,13 @@ pub(crate) fn watch(session: &Arc<Session>) {
         let mut invited = None;
         while let Some(session) = session.upgrade() {
             session.trainer().check(session.projects());
-            session.helper().iter_mut().for_each(|helper| helper.keep_going());
+            if let Some(helper) = session.helper().as_mut() {
+                helper.keep_going();
+            }
             invited = follow_invitation(&session).or(invited);
-            invited.iter().for_each(|project| admit(&session, project));
+            if let Some(project) = &invited {
+                admit(&session, project);
+            }
             thread::sleep(INTERVAL);
         }
     });
@@ -32,6 +36,7 @@ fn follow_invitation(session: &Session) -> Option<Project> {
         session.change(|| session.end_invitation());
         return None;
     };
+
     invitation.collect(&project, &|change| session.change(change));
     // The machines learn that their photos have arrived only when a training would have them.
     admit(session, &project);
@@ -44,10 +49,12 @@ fn admit(session: &Session, project: &Project) {
         return;
     }
     // A training may have begun meanwhile.
-    let admitted =
-        session.change(|| (!session.is_training(project)).then(|| project.admit_staged()));
-    if let Some(Err(error)) = admitted {
-        session.invitation_of(project).inspect(|invitation| invitation.note_fault(&error));
+    let error = session
+        .change(|| if session.is_training(project) { None } else { project.admit_staged().err() });
+    if let Some(error) = error {
+        if let Some(invitation) = session.invitation_of(project) {
+            invitation.note_fault(&error);
+        }
         tracing::warn!(%error, "contributed photos are still waiting");
     }
 }
