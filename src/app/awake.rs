@@ -27,7 +27,7 @@ impl Awake {
                 tracing::debug!(%error, "the computer may go to sleep");
             }
         });
-        // Without the thread, it may too.
+        // Without the thread, the computer may sleep.
         drop(holder);
         Self { _release: release }
     }

@@ -14,12 +14,12 @@ use std::{
 #[derive(Debug)]
 pub(super) struct ChildProcess {
     child: Child,
-    /// Disconnected when its output has been read to the end.
+    /// Disconnected when the child's output has been read to the end.
     output_ended: mpsc::Receiver<()>,
 }
 
 impl ChildProcess {
-    /// Each reader runs on a thread of its own. That of the output can join the other for its result.
+    /// Starts the child, and a thread for each reader. `read_output` can join the thread of `read_errors` for its result.
     pub(super) fn start<E: Send + 'static>(
         mut command: Command,
         read_errors: impl FnOnce(ChildStderr) -> E + Send + 'static,
@@ -45,7 +45,7 @@ impl ChildProcess {
         }
     }
 
-    /// Pauses or resumes it. Without signals only `ffp2p pause` pauses, which a child notices by itself.
+    /// Pauses or resumes the child. Without signals only `ffp2p pause` pauses, which a child notices by itself.
     #[cfg_attr(not(unix), expect(unused_variables, reason = "there are no signals"))]
     pub(super) fn pause(&mut self, paused: bool) {
         // The id of a child that has exited may be another process's.
@@ -73,7 +73,7 @@ impl ChildProcess {
         let _ = self.output_ended.recv_timeout(timeout);
     }
 
-    /// Asks it to leave, and kills it if that takes longer than `patience`.
+    /// Asks the child to leave, and kills it if that takes longer than `patience`.
     pub(super) fn stop(&mut self, patience: Duration) {
         self.ask_to_leave();
         self.wait_for_output(patience);

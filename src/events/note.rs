@@ -2,14 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A note without a kind or headlines may be a warning, and is always shown.
+/// What a note is for. A note without a kind or headlines may be a warning, and is always shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum NoteKind {
-    /// It changes no decision.
+    /// The note changes no decision.
     Routine,
-    /// The next one replaces it.
+    /// The next note replaces this one.
     Progress,
     /// This node has started a run, which others may join.
     Started,
@@ -77,12 +77,12 @@ impl Note {
         Self { message: message.into(), kind: None, headlines: None }
     }
 
-    /// A terminal shows it only with `--verbose`.
+    /// A note that a terminal shows only with `--verbose`.
     pub(crate) fn detail(message: impl Into<String>) -> Self {
         Self { headlines: Some(Vec::new()), ..Self::new(message) }
     }
 
-    /// The message is its own headline.
+    /// A note whose message is its own headline.
     pub(crate) fn about(topic: Topic, message: impl Into<String>) -> Self {
         let message = message.into();
         Self::new(&message).headline(topic, message)

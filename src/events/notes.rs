@@ -25,12 +25,12 @@ pub(crate) struct WaitReporter {
 impl WaitReporter {
     const INTERVAL: Duration = Duration::from_secs(8);
 
-    /// For a wait that has had its note.
+    /// A reporter for a wait that has had its note.
     pub(crate) fn after_note(message: &str) -> Self {
         Self { wait: Some((message.to_owned(), Instant::now())), next_report: Self::INTERVAL }
     }
 
-    /// To be called regularly; with `None` while nothing is waited for.
+    /// Reports the wait when that is due. Call it regularly, with `None` while nothing is waited for.
     pub(crate) fn update(&mut self, sink: &mut dyn EventSink, message: Option<String>) {
         self.wait.take_if(|(last, _)| Some(&*last) != message.as_ref());
         let Some(message) = message else { return };
@@ -88,7 +88,7 @@ fn data_in_short(data: &Data, is_preview: bool) -> String {
     named.chars().take(Headline::WIDTH - 1).chain(['…']).collect()
 }
 
-/// `None` if it changes no decision.
+/// A remark's topic; `None` if it changes no decision.
 fn topic_of(remark: &Remark) -> Option<Topic> {
     if remark.warning_about_data().or_else(|| remark.warning_about_split()).is_some() {
         return Some(Topic::Warning);

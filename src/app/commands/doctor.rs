@@ -16,7 +16,7 @@ use crate::{
     node::{NodeError, joining::network::runtime::runtime},
 };
 
-/// How to open the ports, by system: those of a node, of a host's training, and of its guests.
+/// How each system opens the ports of a node, of a host's training, and of its guests.
 const FIREWALLS: [(&str, &str); 4] = [
     ("Linux, ufw", "sudo ufw allow 4477,4480,4481/tcp && sudo ufw allow 5353/udp"),
     (
@@ -35,7 +35,7 @@ const FIREWALLS: [(&str, &str); 4] = [
 
 const TITLE_WIDTH: usize = 13;
 
-/// The placeholder in the command for Windows.
+/// The placeholder for this program's path in the command for Windows.
 const PROGRAM: &str = "PATH\\ffp2p.exe";
 
 pub(super) fn run(args: DoctorArgs) -> Result<(), CommandError> {

@@ -15,7 +15,7 @@ use crate::{
     text::shown_path,
 };
 
-/// The pictures of each class. With these, a validation set can choose between two models.
+/// The pictures of each class, by split. They are enough for a validation set to choose between two models.
 const SPLITS: [(&str, usize); 2] = [("train", 150), ("test", 50)];
 
 /// Holds the pictures until all are drawn. The next command completes what a killed one has left there.
@@ -77,7 +77,7 @@ const PLATELETS: usize = 3;
 const STAIN: f32 = 10.0;
 const NOISE: f32 = 6.0;
 
-/// Lengths are shares of the side.
+/// A round part of a cell. Lengths are shares of the picture's side.
 struct Disc {
     centre: [f32; 2],
     radius: f32,

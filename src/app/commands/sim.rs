@@ -91,7 +91,8 @@ fn remedy(args: &SimArgs, run: &Run, found: &[Prediction], limit: usize) -> Opti
         .max_by(|one, other| one.speed_up.total_cmp(&other.speed_up))
 }
 
-/// One line for each number of nodes, up to the first with which the run stalls.
+/// Prints a line for each number of nodes, up to the first with which the run stalls. Returns the forecasts, and
+/// whether it stalled.
 fn print_rows(
     simulation: &Simulation,
     start: Start,

@@ -46,7 +46,7 @@ pub(super) const TAKES_NO_HELP: &str = "no machine can join `ffp2p train`; to ge
 
 const HEARTBEATS: u64 = 3;
 
-/// A few heartbeats at their slowest rate.
+/// How long the peers are listened to: a few heartbeats at their slowest rate.
 fn listen_time() -> Duration {
     Duration::from_millis(HEARTBEATS * Config::default().heartbeat_interval_ms(MAX_MEMBERS))
 }

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use super::log::{is_transient, timed};
 use crate::events::Event;
 
-/// Enough for 1,000 chapters on 64 machines.
+/// The events that are kept: enough for 1,000 chapters on 64 machines.
 const MAX_LINES: usize = 1 << 18;
 
 const MAX_BYTES: usize = 64 << 20;
@@ -76,7 +76,7 @@ impl History {
         self.add_at(event, self.began.lock().elapsed().as_millis());
     }
 
-    /// `at` is in milliseconds since the start.
+    /// Adds an event that happened `at` milliseconds after the start.
     pub(super) fn add_at(&self, event: &Event, at: u128) {
         let text: Arc<str> = timed(event, at, self.name.lock().as_deref()).into();
         let is_transient = is_transient(event);

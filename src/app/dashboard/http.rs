@@ -20,17 +20,17 @@ use tokio::{
 
 use crate::node::Control;
 
-/// Once it is dropped, it takes no new requests. Nobody waits for the answers in progress.
+/// A running server. Once it is dropped, it takes no new requests. Nobody waits for the answers in progress.
 #[derive(Debug)]
 pub(super) struct Server {
     pub(super) address: SocketAddr,
     stop: oneshot::Sender<()>,
-    /// Disconnected when it has ended.
+    /// Disconnected when the server has ended.
     ended: Receiver<()>,
 }
 
 impl Server {
-    /// `limit` may wrap the listener in one that bounds the connections.
+    /// Starts serving. `limit` may wrap the listener in one that bounds the connections.
     pub(super) fn start<L: Listener<Addr = SocketAddr>>(
         runtime: Runtime,
         listener: TcpListener,
@@ -58,7 +58,7 @@ impl Server {
         Ok(Self { address, stop, ended })
     }
 
-    /// Stops, and waits this long for the answers in progress.
+    /// Stops, and waits up to `patience` for the answers in progress.
     pub(super) fn finish(self, patience: Duration) {
         drop(self.stop);
         let _ = self.ended.recv_timeout(patience);

@@ -58,7 +58,7 @@ impl Logged {
         Ok(Self::unbounded(sink, Some(file)))
     }
 
-    /// Only logs, after the events that `path` has already.
+    /// Appends to the log at `path`, and forwards nothing.
     pub(crate) fn appending(path: &Path) -> Result<Self, DashboardError> {
         let failed = |source| DashboardError::Log { path: path.to_owned(), source };
         let mut file = open_private_file(path).map_err(failed)?;
@@ -176,8 +176,8 @@ struct OpenLog {
     end: u64,
 }
 
-/// Fails if the run has no folder or another process holds the log. One writer is enough: each node reports the whole
-/// run.
+/// Opens a run's log. Fails if the run has no folder or another process holds the log. One writer is enough: each node
+/// reports the whole run.
 fn open_for_append(path: &Path) -> io::Result<OpenLog> {
     check_own_folder(path.parent().unwrap_or(path))?;
     let mut file = open_private_file(path)?;

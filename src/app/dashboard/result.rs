@@ -22,7 +22,7 @@ use crate::{
 pub(super) struct RunResult {
     /// The latest run's id, and its model's hash once it is complete.
     named: Mutex<(String, Option<String>)>,
-    /// With its hash. The lock also makes requests take turns.
+    /// The latest model, with its hash. The lock also makes requests take turns.
     loaded: Mutex<Option<(String, Model)>>,
 }
 
@@ -35,7 +35,7 @@ impl RunResult {
         }
     }
 
-    /// `None` if the model is not kept here.
+    /// Answers with the run's model; `None` if it is not kept here.
     async fn with_model(
         self: Arc<Self>,
         answer: impl FnOnce(&Model) -> Response + Send + 'static,

@@ -20,7 +20,7 @@ const CHOOSE_FOLDER: &str = "for d in . \"$HOME\" \"$XDG_RUNTIME_DIR\" ''; do [ 
     case $d in .) ;; '') echo 'programs cannot run in this folder (noexec or read-only); paste the line in another folder' >&2 ;; \
     *) echo \"programs cannot run in this folder; going to $d\" >&2; cd \"$d\" ;; esac";
 
-/// `base` is the address of the server, and `join` the arguments of the program.
+/// The line for one system. `base` is the address of the server, and `join` the arguments of the program.
 pub(super) fn line(system: System, sum: &str, base: &str, join: &str) -> String {
     let from = format!("{base}/{}", system.uname());
     let (checker, fetch) = match system {

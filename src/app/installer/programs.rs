@@ -45,7 +45,7 @@ impl System {
         }
     }
 
-    /// Its name for people.
+    /// The system's name for people.
     pub(crate) fn title(self) -> &'static str {
         match self {
             Self::Linux => "Linux on x86-64",
@@ -68,7 +68,7 @@ impl System {
     }
 }
 
-/// It stays in memory, so a rebuilt file cannot contradict a printed checksum.
+/// A binary that is served. It stays in memory, so a rebuilt file cannot contradict a printed checksum.
 #[derive(Debug)]
 pub(crate) struct Program {
     pub(crate) bytes: Bytes,

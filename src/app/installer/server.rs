@@ -22,6 +22,8 @@ const REFUSAL: &str = "use a line that `ffp2p invite` printed, on its network\n"
 /// The answers by the hash of their path, so that a lookup reveals nothing about the random part.
 type Files = BTreeMap<[u8; 32], (Option<System>, Bytes)>;
 
+/// Prints the lines, and returns the routes that serve them.
+///
 /// `token` is the random part of the address with its slash, if any, and `join` the arguments that join the run.
 pub(crate) fn routes(
     programs: BTreeMap<System, Program>,

@@ -19,7 +19,7 @@ const JOB_TIMEOUT: f64 = 3.0;
 /// The state of a run, built from its events.
 #[derive(Debug, Default)]
 pub(super) struct Board {
-    /// 0 until the run is known.
+    /// The number of shards; 0 until the run is known.
     shards: usize,
     steps: u64,
     /// First digits of this node's key; empty without a network.
@@ -29,7 +29,7 @@ pub(super) struct Board {
     is_done: bool,
     speed: SpeedEstimator,
     machines: Machines,
-    /// That of the latest epoch.
+    /// The score of the latest epoch.
     score: Option<EpochScore>,
     /// The latest loss of the top shard.
     loss: Option<f64>,
@@ -89,12 +89,12 @@ impl Board {
         self.job.filter(|(_, at)| now - at < JOB_TIMEOUT).map(|(progress, _)| progress)
     }
 
-    /// Of the whole job if that is known, and otherwise of the run.
+    /// The progress of the whole job if that is known, and otherwise of the run.
     fn percent(&self) -> u64 {
         self.job_percent.unwrap_or_else(|| self.speed.percent(self.steps))
     }
 
-    /// `None` if the run has stalled or is paused, which its own summary explains.
+    /// The job in one line; `None` if the run has stalled or is paused, which the run's own summary explains.
     fn job_summary(&self, now: f64) -> Option<String> {
         let job = self.job(now)?;
         if self.shards > 0 && (job.seconds_left.is_none() || self.is_paused) {
@@ -144,7 +144,7 @@ impl Board {
         Some(parts.join(", "))
     }
 
-    /// A bar above the lines.
+    /// The whole board: a bar above the lines.
     pub(super) fn render(&self, now: f64, columns: usize, rows: usize) -> Vec<String> {
         let mut lines = self.lines(now, columns, rows.saturating_sub(1));
         if !lines.is_empty() {

@@ -28,7 +28,7 @@ const NAMES_WIDTH: usize = 54;
 
 #[derive(Debug, Default)]
 pub(super) struct Brief {
-    /// That of the latest epoch.
+    /// The score of the latest epoch.
     score: Option<EpochScore>,
     by_goodness: Option<f64>,
     advice: Vec<String>,
@@ -45,7 +45,7 @@ pub(super) struct Brief {
     has_explained_stop: bool,
 }
 
-/// A note without headlines is shown whole, or not at all.
+/// What a terminal shows of a note. A note without headlines is shown whole, or not at all.
 pub(super) fn headlines(note: Note) -> Vec<Headline> {
     let topic = match note.kind {
         Some(NoteKind::Routine) => None,
@@ -173,7 +173,7 @@ impl Brief {
         Some(StatusLine::new(label, text))
     }
 
-    /// Who has the data. It is updated in place, and stays when the command ends.
+    /// The line that says who has the data. It is updated in place, and stays when the command ends.
     pub(super) fn receivers(&self) -> Option<StatusLine> {
         let (first, mut others) = self.receivers.split_first()?;
         let mut text = first.clone();

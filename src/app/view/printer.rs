@@ -106,7 +106,7 @@ pub(super) fn run(style: Style, queue: &Receiver) {
 #[derive(Debug, Default)]
 struct Printer {
     has_board: bool,
-    /// If it is set, it chooses the lines.
+    /// Chooses the lines in the brief style; `None` in the others.
     brief: Option<Brief>,
     board: Board,
     compact: Compact,
@@ -148,7 +148,7 @@ impl Printer {
         }
     }
 
-    /// `done` has the time of the run, and the user has also waited for its preparation.
+    /// Makes the time in `done` include the preparation, for which the user has also waited.
     fn since_enter(&mut self, mut event: Event, now: f64) -> Event {
         if let Event::Done { seconds, .. } = &mut event {
             *seconds = seconds.max(now - self.began);
@@ -229,7 +229,7 @@ const RESERVED_ROWS: usize = 2;
 struct Terminal {
     /// The board on the screen, with its text as the message.
     bar: Option<ProgressBar>,
-    /// The width that it was drawn for.
+    /// The width that the board was drawn for.
     columns: usize,
 }
 

@@ -26,7 +26,7 @@ static LOG_QUEUE: Mutex<Option<Sender>> = Mutex::new(None);
 pub(super) enum Item {
     Event(Event),
     Note(Note),
-    /// Whole lines.
+    /// Whole lines of the log.
     Log(String),
 }
 
@@ -73,7 +73,7 @@ impl Receiver {
 pub struct Log;
 
 impl Log {
-    /// `None` restores standard error.
+    /// Sends the log to a queue; `None` restores standard error.
     pub(super) fn redirect(queue: Option<Sender>) {
         *LOG_QUEUE.lock() = queue;
     }

@@ -21,7 +21,7 @@ fn invite(listen: &[String]) -> String {
     })
 }
 
-/// `None` for an event that is not worth a line.
+/// An event in words; `None` if it is not worth a line.
 #[expect(clippy::wildcard_enum_match_arm, reason = "a view ignores other events")]
 pub(crate) fn sentence(event: &Event) -> Option<String> {
     Some(match event {

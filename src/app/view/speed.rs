@@ -29,14 +29,14 @@ pub(super) enum Estimate {
     Complete,
 }
 
-/// An advance is an observation with new steps.
+/// Averages a run's speed over its advances. An advance is an observation with new steps.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SpeedEstimator {
     /// Steps done, per shard.
     shards: Vec<u64>,
     /// The time of the last advance, or of the first observation.
     at: f64,
-    /// This and the next two fields are decaying sums.
+    /// Decaying sums over the advances: of their steps, their seconds and their number.
     steps: f64,
     seconds: f64,
     advances: f64,

@@ -38,16 +38,16 @@ struct Mark {
 #[derive(Debug, Default)]
 pub(super) struct Estimator {
     latest: Option<StageProgress>,
-    /// The advances of that stage.
+    /// The advances of the latest stage.
     marks: VecDeque<Mark>,
-    /// For that stage and the later ones.
+    /// The expected seconds of the latest stage and of those after it.
     forecasts: BTreeMap<Stage, f64>,
     /// The pause between the start of a run and its first step.
     run_delay: f64,
     /// The shares of a fine-tuning's steps that take twice as long as the others.
     backward_steps: Range<f64>,
     fraction: f64,
-    /// Where the bar stood when the count of that stage began.
+    /// Where the bar stood when the count of the latest stage began.
     stage_start: f64,
     estimated_at: f64,
 }
@@ -82,13 +82,13 @@ impl Estimator {
         (share_of_steps + backward) / (1.0 + end - start)
     }
 
-    /// The next count is no advance: the work before it was done earlier, or elsewhere.
+    /// Keeps the next count from being an advance: the work before it was done earlier, or elsewhere.
     pub(super) fn forget_speed(&mut self) {
         self.marks.clear();
     }
 
     pub(super) fn observe(&mut self, now: f64, stage: Stage, done: u64, of: u64) {
-        // The time before a stage's first count went into its setup. That of a run is `run_delay`.
+        // The time before a stage's first count went into its setup. A run's setup takes `run_delay`.
         let is_new_count =
             self.latest.is_some_and(|latest| latest.of != of && (latest.of > 0 || !stage.is_run()));
         if self.stage() != Some(stage) || is_new_count {
@@ -126,13 +126,13 @@ impl Estimator {
         with_delay.sum()
     }
 
-    /// Whether its stage is complete, and no other is expected.
+    /// Whether the latest stage is complete, and no other is expected.
     fn is_over(&self) -> bool {
         self.latest.is_some_and(|latest| latest.of > 0 && latest.done >= latest.of)
             && self.later_seconds() <= 0.0
     }
 
-    /// `None` if nothing tells, or the stage has stalled.
+    /// The time to the end of the job; `None` if it is unknown, or the stage has stalled.
     fn seconds_left(&self, now: f64) -> Option<f64> {
         let first = self.marks.front()?;
         let last = self.marks.back()?;

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 use crate::events::{JobState, Stage};
 
-/// Only a model completes a job.
+/// The highest percentage: only a model completes a job.
 const MAX_PERCENT: u64 = 99;
 
 /// The part of a job's bar that the stages before its run have filled. The run's steps fill the rest.
@@ -79,19 +79,19 @@ impl Gauge {
         reading.state.percent = prepared.job_percent(0);
     }
 
-    /// For the figure of the run's other machines.
+    /// Raises the prepared part to the figure of the run's other machines.
     pub(crate) fn raise_prepared(&self, prepared: Prepared) {
         let mut reading = self.0.lock();
         reading.prepared = reading.prepared.max(prepared);
     }
 
-    /// It never goes back: reports may be out of date, and a takeover repeats a few steps.
+    /// Raises the percentage. It never goes back: reports may be out of date, and a takeover repeats a few steps.
     pub(crate) fn raise_percent(&self, percent: u64) {
         let state = &mut self.0.lock().state;
         state.percent = state.percent.max(percent.min(MAX_PERCENT));
     }
 
-    /// The preparation is over, and this much of the whole job is done.
+    /// Records that the preparation is over, and that `percent` of the whole job is done.
     pub(crate) fn on_training(&self, percent: u64) {
         self.set_stage(None);
         self.raise_percent(percent);

@@ -38,25 +38,25 @@ impl JobProgress {
         this
     }
 
-    /// For a job that another process has prepared.
+    /// Continues the bar of a job that another process has prepared.
     pub(crate) fn continue_from(&self, prepared: Prepared) {
         self.job.lock().options.is_prepared = true;
         self.gauge().set_prepared(prepared);
     }
 
-    /// For a command whose scripts expect nothing but the result of a short job.
+    /// Stays silent for the first second, because some scripts expect nothing but the result of a short job.
     pub(crate) fn after_a_second(self) -> Self {
         self.job.lock().options.silent_for = PROGRESS;
         self
     }
 
-    /// For a run on nodes, which listen for peers before their first step.
+    /// Adds the time in which nodes listen for peers before their first step.
     pub(crate) fn expect_nodes(&self) {
         let listening = Duration::from_millis(ffp2p_proto::Config::default().listen_ms);
         self.job.lock().estimator.delay_run((listening + NODE_START).as_secs_f64());
     }
 
-    /// It then says so if the job will take longer.
+    /// Sets a deadline. A note says so if the job will take longer.
     pub(crate) fn expect_within(&self, time: Option<Duration>) {
         self.job.lock().options.deadline = time.map(|time| Deadline::new(time.as_secs_f64()));
     }
@@ -67,7 +67,7 @@ impl JobProgress {
         self
     }
 
-    /// Goes on with that review, from the last report of the process that has trained.
+    /// Tracks the page's review of the photos, from the last report of the process that has trained.
     pub(crate) fn for_review(sink: Box<dyn EventSink>, last: Option<StageProgress>) -> Self {
         let mut this = Self::new(sink).with_review(true);
         if let Some(StageProgress { fraction: Some(fraction), seconds_left: Some(left), .. }) = last

@@ -34,7 +34,7 @@ enum Phase {
     Ended,
 }
 
-/// It has to come before all other sinks, because they do not pass forecasts on.
+/// The sink that tracks a job. It has to come before all other sinks, because they do not pass forecasts on.
 pub(crate) struct Tracker<'a> {
     pub(super) options: Options,
     pub(super) estimator: Estimator,
@@ -43,7 +43,7 @@ pub(crate) struct Tracker<'a> {
     reported: JobState,
     began: Instant,
     phase: Phase,
-    /// Those of the run.
+    /// The steps of the run.
     steps: u64,
 }
 
@@ -84,7 +84,7 @@ impl<'a> Tracker<'a> {
         }
     }
 
-    /// Before the run, the estimate also moves the gauge.
+    /// Estimates the job's progress. Before the run, this also moves the gauge.
     fn estimate(&mut self) -> Option<StageProgress> {
         let progress = self.estimator.estimate(self.began.elapsed().as_secs_f64())?;
         let awaits_run = progress.stage.is_run() && progress.done == 0;
@@ -99,6 +99,8 @@ impl<'a> Tracker<'a> {
         Some(progress)
     }
 
+    /// Sends a `job` event if the gauge has changed.
+    ///
     /// A name alone is no news: scripts expect a short job to begin with `ready`, and any job to end with `done`.
     fn report(&mut self) {
         let state = self.gauge.state();

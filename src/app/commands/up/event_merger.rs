@@ -63,7 +63,7 @@ struct RecentKeys {
 }
 
 impl RecentKeys {
-    /// Whether the key is new.
+    /// Adds a key, and returns whether it is new.
     fn insert(&mut self, key: String) -> bool {
         if self.new.len() == MAX_KEYS {
             self.old = std::mem::take(&mut self.new);
@@ -234,7 +234,7 @@ impl EventMerger {
         });
     }
 
-    /// All nodes tend to fail with the same error, which is shown once.
+    /// Prints a line of a node's standard error. All nodes tend to fail with the same error, which is shown once.
     pub(super) fn forward_stderr(&mut self, line: String) {
         if !is_complaint(&line) || self.seen.insert(line.clone()) {
             // Standard error may be closed.
@@ -242,7 +242,7 @@ impl EventMerger {
         }
     }
 
-    /// All nodes stop together, so the run counts as stopped alone.
+    /// Merges a node's report that it has stopped. All nodes stop together, so none continues the run.
     fn stop(&mut self, reported: Stopped) {
         let Some(known) = &mut self.stopped else {
             self.stopped = Some(Stopped { alone: true, ..reported });

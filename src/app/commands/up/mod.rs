@@ -133,7 +133,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// The user did not name this file, so a failure is not a usage error.
+/// Prepares the file for the model if `--out` is missing. The user did not name it, so a failure is not a usage error.
 fn default_out(spec: &Spec, sink: &mut dyn EventSink) -> Result<PathBuf, CommandError> {
     check_out(Some(Path::new(DEFAULT_OUT)), spec, Which::Best)
         .map_err(|error| CommandError::Failed(error.to_string()))?;

@@ -28,7 +28,7 @@ const QUEUE_CAPACITY: usize = 1024;
 pub(super) enum Output {
     Event(Box<Event>),
     Note(Note),
-    /// A line of its standard error.
+    /// A line of a node's standard error.
     Line(String),
     /// The last item of the node with this number.
     Ended(usize),
@@ -71,7 +71,7 @@ impl Nodes {
         Ok(Self { children, output })
     }
 
-    /// `None` before all nodes have ended means that a reader has panicked.
+    /// The next output of any node. `None` before all nodes have ended means that a reader has panicked.
     pub(super) async fn next(&mut self) -> Option<Output> {
         loop {
             let output = self.output.recv().await?;

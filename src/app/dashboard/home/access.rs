@@ -26,17 +26,17 @@ use crate::{
 };
 
 const TICKET: &str = ".ticket";
-/// A script of another site cannot send this header without our consent.
+/// The header with the token. A script of another site cannot send it without our consent.
 const TOKEN_HEADER: HeaderName = HeaderName::from_static("x-ffp2p-token");
 const TOKEN_LENGTH: usize = 26;
-/// 80 bits: guessing needs no rate limit.
+/// A password has 80 bits, so guessing needs no rate limit.
 pub(super) const PASSWORD_LENGTH: usize = 16;
 
 #[derive(Debug)]
 pub(crate) struct Access {
     at: SocketAddr,
     token: String,
-    /// `None` on loopback.
+    /// What other machines must give; `None` on loopback.
     password: Option<String>,
     ticket: PathBuf,
 }
@@ -83,7 +83,7 @@ impl Access {
         given.zip(self.password()).is_some_and(|(given, password)| is_same(&given, password))
     }
 
-    /// Images and downloads have it in their address; a change needs the header.
+    /// Images and downloads have the token in their address; a change needs the header.
     fn has_token(&self, request: &Request) -> bool {
         let mut given = request.headers().get(TOKEN_HEADER).and_then(|token| token.to_str().ok());
         if given.is_none() && request.method() == Method::GET {

@@ -27,7 +27,7 @@ pub(super) struct Request {
     project: String,
     /// The project's id. With it, a tab that is out of date cannot act on another project of the same name.
     id: Option<String>,
-    /// The same for the class that a change names.
+    /// The id of the class that a change names, which guards against a stale tab as `id` does.
     class_id: Option<String>,
     /// The id of the class in which the tab shows the photo that a change names.
     within: Option<String>,
@@ -143,7 +143,7 @@ pub(super) fn answer(session: &Arc<Session>, request: Request) -> Result<Value, 
 }
 
 impl Change {
-    /// The existing class that it names.
+    /// The existing class that the change names.
     fn class(&mut self) -> Option<&mut String> {
         let (Self::RenameClass { class, .. }
         | Self::RemoveClass { class }
@@ -156,7 +156,7 @@ impl Change {
     }
 }
 
-/// A run that is shared stays so, and an invitation stays open, under the new lock.
+/// Locks or unlocks a project. A shared run stays shared, and an invitation stays open, under the new lock.
 fn lock(session: &Arc<Session>, project: &Project, is_locked: bool) -> Result<(), PageError> {
     if project.read_secret()?.is_some() == is_locked {
         return Ok(());

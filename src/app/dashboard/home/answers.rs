@@ -22,7 +22,7 @@ use crate::{
 
 /// What errors call the body of a request.
 const NAME: &str = "this file";
-/// The answers for a table that the page lists. Its file has all.
+/// How many of a table's answers the page lists. The CSV file has all.
 const SHOWN_ROWS: usize = 100;
 
 fn unusable(error: PredictError) -> PageError {
@@ -49,7 +49,7 @@ pub(super) fn for_photo(model: &Model, file: &[u8]) -> Result<Value, PageError> 
     Ok(photo_in_json(model, &model.predict_encoded(NAME, file).map_err(unusable)?))
 }
 
-/// Also sorts the photo into the folders of an upload.
+/// Answers for a photo, and sorts it into the folders of an upload.
 pub(super) fn for_sorted_photo(
     session: &Session,
     model: &Model,
@@ -64,7 +64,7 @@ pub(super) fn for_sorted_photo(
     Ok(answer)
 }
 
-/// The readers need a file. It lasts as long as its folder.
+/// Writes a table to a temporary file, because the readers need one. The file lasts as long as its folder.
 fn as_file(session: &Session, table: &[u8]) -> Result<(TempDir, PathBuf), PageError> {
     let folder = tempfile::tempdir_in(session.scratch()).map_err(failed)?;
     let file = folder.path().join("row.csv");
@@ -72,7 +72,7 @@ fn as_file(session: &Session, table: &[u8]) -> Result<(TempDir, PathBuf), PageEr
     Ok((folder, file))
 }
 
-/// `table` has one row.
+/// Answers for a `table` of one row.
 pub(super) fn for_row(session: &Session, model: &Model, table: &[u8]) -> Result<Value, PageError> {
     let (_folder, file) = as_file(session, table)?;
     let mut first = None;

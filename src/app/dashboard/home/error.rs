@@ -19,7 +19,7 @@ pub(crate) enum PageError {
     Usage(String),
     #[error("{0}")]
     Failed(String),
-    /// A guest's link is of no open invitation.
+    /// A guest's link belongs to no open invitation.
     #[error("{0}")]
     Gone(String),
 }

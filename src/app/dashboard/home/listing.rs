@@ -118,7 +118,7 @@ fn model(project: &Project, trained: &Trained) -> Value {
 }
 
 pub(super) fn project(session: &Session, project: &Project) -> Value {
-    // It comes first, so that a change during the rest shows in the next one.
+    // The pulse comes first, so that a change during the rest shows in the next one.
     let pulse = pulse(session, std::slice::from_ref(project));
     let trainer = session.trainer();
     let state = trainer.state(project);

@@ -122,7 +122,7 @@ async fn thumbnail(
     Ok(([(header::CONTENT_TYPE, "image/png")], png).into_response())
 }
 
-/// The body is a photo that has been sorted.
+/// Moves the sorted photo in the body to another class.
 async fn correct(
     State(session): Shared,
     Query(asked): Query<Parameters>,
@@ -136,7 +136,8 @@ async fn correct(
     Ok(as_json(&Value::Null))
 }
 
-/// The body is an image, or a table, of which `all_rows` answers more than the first row. With an upload, the image is also sorted.
+/// Answers for the image or the table in the body: for a table's first row, unless `all_rows` is set.
+/// With an upload, the image is also sorted.
 async fn predict(
     State(session): Shared,
     Query(asked): Query<Parameters>,
@@ -156,7 +157,7 @@ async fn predict(
     Ok(as_json(&answer.await?))
 }
 
-/// The body is an image.
+/// Explains the answer for the image in the body.
 async fn explain(
     State(session): Shared,
     Query(asked): Query<Parameters>,
@@ -190,7 +191,7 @@ async fn download(
     Ok((kind, [(header::CONTENT_LENGTH, length)], Body::from_stream(pieces)).into_response())
 }
 
-/// Writes the file into a temporary folder, and opens it.
+/// Writes a download into a temporary folder, and opens it.
 fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), PageError> {
     if !DOWNLOADS.contains(&asked.format.as_str()) {
         return Err(PageError::Usage(format!("choose one of {}", DOWNLOADS.join(", "))));

@@ -138,7 +138,7 @@ impl Session {
         &self.projects
     }
 
-    /// The project with this id, or without one, of this name.
+    /// The project with this id; without an id, the project of this name.
     pub(super) fn project(&self, name: &str, id: Option<&str>) -> Result<Project, PageError> {
         Ok(id.map_or_else(|| self.projects.open(name), |id| self.projects.with_id(id, name))?)
     }

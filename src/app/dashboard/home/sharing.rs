@@ -41,9 +41,9 @@ struct EndedSharing {
 #[derive(Debug, Default, Serialize)]
 pub(super) struct State {
     pub(super) process: Option<Phase>,
-    /// Whether a node runs for it.
+    /// Whether a node runs for the project.
     pub(super) shared: bool,
-    /// Whether that node has read the data, and answers.
+    /// Whether the project's node has read the data, and answers.
     listening: bool,
     /// Why the sharing has ended, unless the owner ended it.
     ended: Option<String>,
@@ -70,7 +70,7 @@ impl Trainer {
         }
     }
 
-    /// Without a secret of its own, a project is locked by that of the environment.
+    /// Who can reach the project when it is shared. Without a secret of its own, the environment's secret locks it.
     fn audience(&self, project: &Project) -> Result<Audience, PageError> {
         Ok(Audience::Network { secret: project.read_secret()?.or(self.host.secret.clone()) })
     }
@@ -89,7 +89,7 @@ impl Trainer {
         Ok(())
     }
 
-    /// In the company of an invitation's machines, the run is shared and waits for them.
+    /// Starts a training. In the company of an invitation's machines, the run is shared and waits for them.
     pub(super) fn train(
         &mut self,
         project: &Project,
@@ -234,7 +234,7 @@ impl Trainer {
         self.stamp = stamp;
     }
 
-    /// After a change on the page, which may fall into the same tick of the file system's clock as the last.
+    /// Checks even if the stamp is unchanged: two changes on the page may fall into one tick of the file system's clock.
     pub(super) fn check_anew(&mut self, projects: &Projects) {
         self.stamp.clear();
         self.check(projects);

@@ -25,11 +25,11 @@ use crate::{
     project::{Examples, Project, TrainingJob},
 };
 
-/// The time to save its work. Checkpoints and features survive the kill that follows.
+/// The time that the process has to save its work. Checkpoints and features survive the kill that follows.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(4);
 /// The time that a node has to say goodbye.
 const GOODBYE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The part of its standard error that is kept.
+/// The part of a process's standard error that is kept.
 const MAX_COMPLAINT_BYTES: u64 = 64 << 10;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -70,7 +70,7 @@ pub(super) struct Training {
     job: TrainingJob,
     project_id: String,
     audience: Audience,
-    /// Whether it takes no work until [`Training::release`].
+    /// Whether the process takes no work until [`Training::release`].
     is_held: bool,
     child: ChildProcess,
     status: Arc<Mutex<Status>>,
@@ -226,7 +226,7 @@ impl Training {
         self.status.lock().node.is_some()
     }
 
-    /// `None` unless it is shared and has read its data.
+    /// What the node has announced; `None` unless it is shared and has read its data.
     pub(super) fn announced(&self) -> Option<Announced> {
         if self.is_shared() { self.status.lock().node.clone() } else { None }
     }
@@ -246,7 +246,7 @@ impl Training {
         self.is_held = false;
     }
 
-    /// Why a node that had a finished run to serve has ended, once.
+    /// Why a node that had a finished run to serve has ended. Only the first call gets the reason.
     pub(super) fn take_failure_to_serve(&self) -> Option<String> {
         let complaint = self.status.lock().complaint.take();
         if self.audience == Audience::Nobody { None } else { complaint }

@@ -38,11 +38,11 @@ pub(super) struct Upload {
     folder: TempDir,
     files_left: AtomicU64,
     bytes_left: AtomicU64,
-    /// From the first photo on that is sorted.
+    /// `None` until the first photo is sorted.
     sorter: Mutex<Option<Sorter>>,
 }
 
-/// Returns how much was left before.
+/// Takes `amount` from an announced size, and returns how much was left before.
 fn take(left: &AtomicU64, amount: u64) -> Result<u64, PageError> {
     let taken =
         left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(amount));
@@ -144,7 +144,7 @@ impl Upload {
         Ok(sorter.folder_for(prediction) == Sorter::UNSURE)
     }
 
-    /// The browser's path means nothing on this machine, so it only gives the name.
+    /// The path under which a photo is sorted. The browser's path means nothing on this machine, so it only gives the name.
     fn source(&self, path: &str) -> PathBuf {
         self.folder.path().join(file_name(path.rsplit('/').next().unwrap_or_default()))
     }

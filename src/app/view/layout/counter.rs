@@ -25,7 +25,7 @@ fn render(label: &str, noun: &str, state: &ProgressState) -> String {
     progress_line(label, percent, &figures, Term::stderr().size().1.into())
 }
 
-/// Its clones share the bar.
+/// A bar that counts finished items. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Counter {
     bar: ProgressBar,
@@ -34,7 +34,7 @@ pub(crate) struct Counter {
 }
 
 impl Counter {
-    /// `noun` is a plural.
+    /// `noun` names the items, in the plural.
     pub(crate) fn new(label: &'static str, noun: &'static str, is_wanted: bool) -> Self {
         let style =
             ProgressStyle::with_template("{line}").unwrap_or_else(|_| ProgressStyle::default_bar());
@@ -53,7 +53,7 @@ impl Counter {
         }
     }
 
-    /// A job of under a second shows nothing.
+    /// Updates the count. A job of under a second shows nothing.
     pub(crate) fn set(&self, done: u64, of: u64) {
         if self.is_wanted && self.bar.is_hidden() && self.bar.elapsed() >= PROGRESS && done < of {
             self.bar.set_draw_target(ProgressDrawTarget::stderr());
@@ -64,7 +64,7 @@ impl Counter {
         });
     }
 
-    /// The count so far was no work, and says nothing about the speed.
+    /// Restarts the estimate, for when the count so far took no work.
     pub(crate) fn forget_speed(&self) {
         self.bar.reset_eta();
     }
@@ -77,7 +77,7 @@ impl Counter {
         self.bar.eta()
     }
 
-    /// Prints a line on standard output. Drawing the bar again takes longer than that.
+    /// Prints a line on standard output. Redrawing the bar is slow, so that happens only if they share a terminal.
     pub(crate) fn line(&self, text: &str) {
         if self.shares_terminal { self.above(|| line(text)) } else { line(text) }
     }

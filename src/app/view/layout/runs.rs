@@ -20,7 +20,7 @@ use crate::{
 
 #[derive(Debug)]
 pub(crate) struct RunRow {
-    /// `None` before the training.
+    /// The run id; `None` before the training.
     pub(crate) id: Option<Hash>,
     pub(crate) name: Option<String>,
     pub(crate) state: &'static str,

@@ -12,7 +12,7 @@ const MIN_WIDTH: usize = 10;
 #[derive(Debug)]
 pub(crate) struct Table<const N: usize> {
     word_columns: usize,
-    /// The header is the first.
+    /// The first row is the header.
     rows: Vec<[String; N]>,
 }
 
@@ -26,7 +26,7 @@ impl<const N: usize> Table<N> {
         self.rows.push(row.map(|cell| shown(&cell).into_owned()));
     }
 
-    /// Prints nothing if it has no rows.
+    /// Prints the table, unless it has only a header.
     pub(crate) fn print(&self) {
         if self.rows.len() > 1 {
             print(&self.render(columns()));
@@ -64,7 +64,7 @@ impl<const N: usize> Table<N> {
     }
 }
 
-/// Long names of classes often differ only at their ends.
+/// Cuts the middle out of a wide text, because long names of classes often differ only at their ends.
 fn without_middle(text: &str, width: usize) -> String {
     if measure_text_width(text) <= width {
         return text.to_owned();

@@ -22,19 +22,19 @@ use tokio::{
     time::{Sleep, sleep},
 };
 
-/// A browser opens six.
+/// The connections of one device. A browser opens six.
 const MAX_CONNECTIONS: usize = 256;
-/// Of all devices outside this network together, which are only told so.
+/// The connections of all devices outside this network together. Those devices only get a refusal.
 const MAX_OUTSIDE_CONNECTIONS: usize = 12;
-/// Requests whose bodies are read at a time. The others wait.
+/// A device's requests whose bodies are read at a time. The others wait.
 const MAX_UPLOADS: usize = 12;
-/// Of all devices together.
+/// The connections of all devices together.
 const MAX_ALL_CONNECTIONS: usize = 512;
 const MAX_DEVICES: usize = 1024;
 /// A connection without a byte for this long is closed: a phone may leave without a word.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 const REQUESTS_A_SECOND: f64 = 80.0;
-/// A page of thumbnails comes at once.
+/// The requests that a device may make at once, as for a page of thumbnails.
 const BURST: f64 = 800.0;
 
 /// Whose share a connection counts against.
@@ -57,7 +57,7 @@ impl Device {
 struct Share {
     connections: usize,
     uploads: Arc<Semaphore>,
-    /// The requests that it could still make at `counted_at`.
+    /// The requests that the device could still make at `counted_at`.
     requests_left: f64,
     counted_at: Instant,
 }

@@ -47,9 +47,9 @@ use crate::{
     system::naming::random_text,
 };
 
-/// Any free port serves if this one is taken.
+/// The port for guests. Any free port serves if it is taken.
 const PORT: u16 = 4480;
-/// The guests' page reduces photos to far less.
+/// The largest upload. The guests' page reduces photos to far less.
 const MAX_PHOTO_BYTES: usize = 4 << 20;
 const MAX_NAME_BYTES: usize = 1024;
 /// Bodies in memory at a time.
@@ -70,9 +70,9 @@ struct Guests {
     session: Arc<Session>,
     devices: Arc<Devices>,
     uploads: Semaphore,
-    /// A small file can decode to a very large image, so one is decoded or answered at a time.
+    /// A small file can decode to a very large image, so one upload is decoded at a time.
     decoding: Mutex<()>,
-    /// The same for predictions, so that no upload waits for one.
+    /// One photo is answered at a time. This lock is apart from `decoding`, so that no upload waits for a prediction.
     predicting: Mutex<()>,
 }
 
@@ -86,7 +86,7 @@ struct Parameters {
 
 type Shared = State<Arc<Guests>>;
 
-/// Starts the server unless it runs, and returns its address. It stays, so that an ended link gets an answer.
+/// Starts the server unless it runs, and returns its address. The server stays, so that an ended link gets an answer.
 pub(super) fn serve(session: &Arc<Session>) -> Result<SocketAddr, PageError> {
     let mut running = session.guest_server();
     if let Some(server) = &*running {
@@ -304,7 +304,7 @@ fn standing(project: &Project, guest: &Contributor, shows_model: bool) -> Value 
     json!({ "name": guest.name(), "photos": photos, "model": model })
 }
 
-/// The photo is not kept.
+/// Answers for a guest's photo, which is not kept.
 async fn predict(
     State(guests): Shared,
     Path(token): Path<String>,

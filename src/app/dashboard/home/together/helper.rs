@@ -25,9 +25,9 @@ use crate::{
     project::{Project, Room},
 };
 
-/// The time to hand over its work.
+/// The time that the process has to hand over its work.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
-/// The pause before it looks for the next run.
+/// The pause before a helper looks for the next run.
 const PAUSE: Duration = Duration::from_secs(3);
 
 /// What is joined.
@@ -47,7 +47,7 @@ pub(super) enum JoinTarget {
 
 #[derive(Debug, Default)]
 struct Status {
-    /// The latest sentence about it.
+    /// The latest sentence about the process.
     words: String,
     ended: Option<Instant>,
 }
@@ -207,7 +207,7 @@ impl Helper {
         Ok(Self { target, host: host.clone(), secret, child, status })
     }
 
-    /// A machine that helps with any run goes on to the next.
+    /// Restarts the ended process of a machine that helps with any run, so that it joins the next.
     pub(super) fn keep_going(&mut self) {
         let is_due = self.status.lock().ended.is_some_and(|at| at.elapsed() >= PAUSE);
         if is_due && matches!(self.target, JoinTarget::AnyRun) {

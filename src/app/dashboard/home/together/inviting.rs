@@ -43,7 +43,7 @@ pub(crate) fn reopen(session: &Arc<Session>) -> Option<String> {
     })
 }
 
-/// `is_asked_for` is false after a restart, when guests without photos are still in the room.
+/// Opens an invitation. `is_asked_for` is false after a restart, when guests without photos are still in the room.
 fn open(
     session: &Arc<Session>,
     project: &Project,
@@ -102,7 +102,7 @@ pub(in crate::app::dashboard::home) fn train(
     session.trainer().train(project, beginning(&company)?, !company.is_empty())
 }
 
-/// Tuning is federated if any photo stayed on its machine.
+/// How a tuning begins. It is federated if any photo stayed on its machine.
 pub(in crate::app::dashboard::home) fn tuning(
     project: &Project,
     company: &[String],

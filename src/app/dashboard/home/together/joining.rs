@@ -21,7 +21,7 @@ use crate::{
     store::kept::choice::check_id_prefix,
 };
 
-/// A thread of its own is outside the server's runtime.
+/// Runs `work` on a thread of its own, which is outside the server's runtime.
 fn on_network<T: Send>(
     work: impl AsyncFnOnce() -> Result<T, JoinError> + Send,
 ) -> Result<T, PageError> {
@@ -44,7 +44,7 @@ fn of_run(run: &FoundRun) -> Value {
     })
 }
 
-/// Listening takes a few seconds. This machine's own invitation is left out.
+/// The runs and invitations on the network. Listening takes a few seconds. This machine's own invitation is left out.
 pub(in crate::app::dashboard::home) fn runs(
     session: &Session,
     secret: Option<&str>,
@@ -102,7 +102,7 @@ fn gone() -> PageError {
     PageError::Usage("that is not on this network any more; look again".to_owned())
 }
 
-/// Returns the name of the project whose photos are contributed, if any.
+/// Joins a run or an invitation. Returns the name of the project whose photos are contributed, if any.
 pub(in crate::app::dashboard::home) fn join(
     session: &Session,
     id: String,

@@ -74,7 +74,7 @@ pub(in crate::app::dashboard::home) struct OpenInvitation {
     at: SocketAddr,
     wrong_codes: AtomicUsize,
     weights: BackboneId,
-    /// `None` once it has ended.
+    /// `None` once the invitation has ended.
     inviter: RwLock<Option<Inviter>>,
     state: Mutex<State>,
     names: Mutex<BTreeMap<IpAddr, usize>>,
@@ -124,13 +124,13 @@ impl OpenInvitation {
         })
     }
 
-    /// Tells its machines, and frees its port.
+    /// Ends the invitation: tells its machines, and frees its port.
     pub(in crate::app::dashboard::home) fn end(&self) {
         let inviter = self.inviter.write().take();
         drop(inviter);
     }
 
-    /// Frees its port. Its machines are not told, so they wait for it to open again.
+    /// Frees the invitation's port. Its machines are not told, so they wait for it to open again.
     pub(in crate::app::dashboard::home) fn suspend(&self) {
         if let Some(inviter) = self.inviter.write().take() {
             inviter.vanish();
@@ -350,7 +350,7 @@ pub(super) const CODE_LENGTH: usize = 6;
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(super) struct SavedInvitation {
     pub(super) project_id: String,
-    /// The project's name when it began.
+    /// The project's name when the invitation began.
     pub(super) project_name: String,
     /// The end of the link.
     pub(super) token: String,
@@ -383,7 +383,7 @@ impl SavedInvitation {
         (is_whole && saved.began.elapsed().is_ok_and(|age| age < MAX_SAVED_AGE)).then_some(saved)
     }
 
-    /// If that fails, the invitation only ends with ffp2p.
+    /// Writes the invitation to disk. If that fails, it only lasts until ffp2p ends.
     pub(super) fn save(&self, projects: &Projects) {
         let json = serde_json::to_vec(self).unwrap_or_default();
         if let Err(error) = replace_private(&saved_path(projects), &json) {
