@@ -84,26 +84,7 @@ impl Logged {
     pub fn kept(sink: Box<dyn EventSink>, runs: StateDir) -> Self {
         Self { runs: Some(runs), bytes_left: MAX_KEPT_BYTES, ..Self::unbounded(sink, None) }
     }
-}
 
-impl EventSink for Logged {
-    fn on_run_name(&mut self, name: &str) {
-        self.name = Some(name.to_owned());
-        self.sink.on_run_name(name);
-    }
-
-    fn take_note(&mut self, note: Note) {
-        self.record(&Event::Note { message: note.message.clone() });
-        self.sink.take_note(note);
-    }
-
-    fn on_event(&mut self, event: &Event) {
-        self.record(event);
-        self.sink.on_event(event);
-    }
-}
-
-impl Logged {
     fn record(&mut self, event: &Event) {
         if let Event::Ready { run, .. } = event
             && let Some(kept) =
@@ -125,6 +106,23 @@ impl Logged {
                 self.bytes_left -= len;
             }
         }
+    }
+}
+
+impl EventSink for Logged {
+    fn on_run_name(&mut self, name: &str) {
+        self.name = Some(name.to_owned());
+        self.sink.on_run_name(name);
+    }
+
+    fn take_note(&mut self, note: Note) {
+        self.record(&Event::Note { message: note.message.clone() });
+        self.sink.take_note(note);
+    }
+
+    fn on_event(&mut self, event: &Event) {
+        self.record(event);
+        self.sink.on_event(event);
     }
 }
 

@@ -90,49 +90,6 @@ pub struct Dashboard {
     site: Option<Arc<Site>>,
 }
 
-/// The server of a page. It outlasts the runs of its process, so that its address and its token stay valid.
-#[derive(Debug)]
-pub(crate) struct Site {
-    state: Arc<ServerState>,
-    server: Mutex<Option<Server>>,
-    /// The note with the page's address, until it is sent.
-    url_note: Mutex<Option<String>>,
-}
-
-fn random_token() -> String {
-    // `RandomState` has random keys.
-    format!("{:016x}{:016x}", RandomState::new().hash_one(()), RandomState::new().hash_one(()))
-}
-
-impl Site {
-    /// Whether a browser has the page open.
-    pub(crate) fn is_watched(&self) -> bool {
-        self.state.is_watched()
-    }
-
-    pub(crate) fn start(address: Option<&str>) -> Result<Arc<Self>, DashboardError> {
-        let listener = listen(address)?;
-        let failed = |source| DashboardError::Listen { at: DEFAULT, source };
-        let at = listener.local_addr().map_err(failed)?;
-
-        let token = (!at.ip().is_loopback()).then(random_token);
-        let query = token.as_ref().map(|token| format!("?token={token}")).unwrap_or_default();
-        let token = token.map(|token| blake3::hash(token.as_bytes()));
-
-        let state = Arc::new(ServerState::new(token));
-        let server = Some(server::start(listener, Arc::clone(&state)).map_err(failed)?);
-        let url_note = Some(format!("watch it at http://{}/{query}", ffp2p_net::lan_address(at)));
-        Ok(Arc::new(Self { state, server: server.into(), url_note: url_note.into() }))
-    }
-}
-
-impl Drop for Dashboard {
-    /// A page of its own closes before its sink does.
-    fn drop(&mut self) {
-        self.site = None;
-    }
-}
-
 impl fmt::Debug for Dashboard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Dashboard").field("site", &self.site).finish_non_exhaustive()
@@ -186,6 +143,84 @@ impl Dashboard {
         }
         Ok(unreadable)
     }
+
+    fn record(&mut self, event: &Event) {
+        if let Some(message) = self.take_url_note() {
+            self.sink.take_note(Note::about(Topic::Page, message));
+        }
+        self.state.result.add(event);
+        self.state.history.add(event);
+        self.state.metrics.lock().add(event);
+    }
+}
+
+impl EventSink for Dashboard {
+    fn on_run_name(&mut self, name: &str) {
+        self.state.history.set_name(name);
+        self.sink.on_run_name(name);
+    }
+
+    fn take_note(&mut self, note: Note) {
+        self.record(&Event::Note { message: note.message.clone() });
+        self.sink.take_note(note);
+    }
+
+    fn on_event(&mut self, event: &Event) {
+        self.record(event);
+        self.sink.on_event(event);
+    }
+}
+
+impl Drop for Dashboard {
+    /// A page of its own closes before its sink does.
+    fn drop(&mut self) {
+        self.site = None;
+    }
+}
+
+/// The server of a page. It outlasts the runs of its process, so that its address and its token stay valid.
+#[derive(Debug)]
+pub(crate) struct Site {
+    state: Arc<ServerState>,
+    server: Mutex<Option<Server>>,
+    /// The note with the page's address, until it is sent.
+    url_note: Mutex<Option<String>>,
+}
+
+impl Site {
+    /// Whether a browser has the page open.
+    pub(crate) fn is_watched(&self) -> bool {
+        self.state.is_watched()
+    }
+
+    pub(crate) fn start(address: Option<&str>) -> Result<Arc<Self>, DashboardError> {
+        let listener = listen(address)?;
+        let failed = |source| DashboardError::Listen { at: DEFAULT, source };
+        let at = listener.local_addr().map_err(failed)?;
+
+        let token = (!at.ip().is_loopback()).then(random_token);
+        let query = token.as_ref().map(|token| format!("?token={token}")).unwrap_or_default();
+        let token = token.map(|token| blake3::hash(token.as_bytes()));
+
+        let state = Arc::new(ServerState::new(token));
+        let server = Some(server::start(listener, Arc::clone(&state)).map_err(failed)?);
+        let url_note = Some(format!("watch it at http://{}/{query}", ffp2p_net::lan_address(at)));
+        Ok(Arc::new(Self { state, server: server.into(), url_note: url_note.into() }))
+    }
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        self.state.history.close();
+        if let Some(server) = self.server.get_mut().take() {
+            server.finish(SHUTDOWN_TIMEOUT);
+        }
+    }
+}
+
+fn random_token() -> String {
+    // `RandomState` has random keys.
+    format!("{:016x}{:016x}", RandomState::new().hash_one(()), RandomState::new().hash_one(()))
 }
 
 /// Binds the address of `--dashboard`; by default on loopback.
@@ -228,43 +263,6 @@ fn read(
     let unreadable = unreadable
         .map_err(|source| DashboardError::Unreadable { path: path.to_owned(), source })?;
     if is_empty { Err(DashboardError::NoLog(path.to_owned())) } else { Ok(unreadable) }
-}
-
-impl EventSink for Dashboard {
-    fn on_run_name(&mut self, name: &str) {
-        self.state.history.set_name(name);
-        self.sink.on_run_name(name);
-    }
-
-    fn take_note(&mut self, note: Note) {
-        self.record(&Event::Note { message: note.message.clone() });
-        self.sink.take_note(note);
-    }
-
-    fn on_event(&mut self, event: &Event) {
-        self.record(event);
-        self.sink.on_event(event);
-    }
-}
-
-impl Dashboard {
-    fn record(&mut self, event: &Event) {
-        if let Some(message) = self.take_url_note() {
-            self.sink.take_note(Note::about(Topic::Page, message));
-        }
-        self.state.result.add(event);
-        self.state.history.add(event);
-        self.state.metrics.lock().add(event);
-    }
-}
-
-impl Drop for Site {
-    fn drop(&mut self) {
-        self.state.history.close();
-        if let Some(server) = self.server.get_mut().take() {
-            server.finish(SHUTDOWN_TIMEOUT);
-        }
-    }
 }
 
 #[cfg(test)]
