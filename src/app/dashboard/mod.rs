@@ -9,7 +9,6 @@ mod event_history;
 pub(crate) mod home;
 pub(crate) mod http;
 mod log;
-mod open_tabs;
 mod prometheus;
 mod result;
 mod server;

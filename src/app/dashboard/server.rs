@@ -3,6 +3,7 @@
 //! Rule: it is read-only. Other machines need the token, and other websites get nothing.
 
 use std::{
+    collections::BTreeMap,
     convert::{Infallible, identity},
     io,
     net::{IpAddr, SocketAddr, TcpListener},
@@ -27,8 +28,8 @@ use tokio::{
 };
 
 use super::{
-    assets, curves_csv, event_history::History, http::Server, open_tabs::OpenTabs,
-    prometheus::Metrics, result::RunResult,
+    assets, curves_csv, event_history::History, http::Server, prometheus::Metrics,
+    result::RunResult,
 };
 
 const MAX_VIEWERS: usize = 64;
@@ -240,4 +241,47 @@ fn history_body(state: Arc<ServerState>, head: &'static str, render: fn(&str) ->
 async fn metrics(State(state): State<Arc<ServerState>>) -> Response {
     let text = state.metrics.lock().text();
     typed("text/plain; version=0.0.4; charset=utf-8", text)
+}
+
+const MAX_TABS: usize = 64;
+
+/// Browsers run the timers of a hidden tab once a minute.
+const SILENCE: Duration = Duration::from_secs(90);
+
+/// A tab that leaves may only be reloading.
+const RELOAD: Duration = Duration::from_secs(3);
+
+/// The browser tabs that have the page open. A hidden tab has no event stream, so each reports regularly.
+///
+/// It holds each tab's random number, and the time at which it counts as closed.
+#[derive(Debug, Default)]
+pub(super) struct OpenTabs(BTreeMap<u32, Instant>);
+
+impl OpenTabs {
+    pub(super) fn report(&mut self, tab: u32, is_open: bool, now: Instant) {
+        self.0.retain(|_, until| *until > now);
+        if self.0.len() < MAX_TABS || self.0.contains_key(&tab) {
+            self.0.insert(tab, now + if is_open { SILENCE } else { RELOAD });
+        }
+    }
+
+    pub(super) fn any(&self, now: Instant) -> bool {
+        self.0.values().any(|until| *until > now)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_page_is_open_until_its_last_tab_leaves_or_falls_silent() {
+        let now = Instant::now();
+        let mut tabs = OpenTabs::default();
+        tabs.report(1, true, now);
+        tabs.report(2, false, now);
+        assert!(tabs.any(now + RELOAD) && !tabs.any(now + SILENCE));
+        tabs.report(1, false, now);
+        assert!(tabs.any(now) && !tabs.any(now + RELOAD));
+    }
 }
