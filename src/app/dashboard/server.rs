@@ -246,26 +246,26 @@ async fn metrics(State(state): State<Arc<ServerState>>) -> Response {
 const MAX_TABS: usize = 64;
 
 /// Browsers run the timers of a hidden tab once a minute.
-const SILENCE: Duration = Duration::from_secs(90);
+const TAB_SILENCE: Duration = Duration::from_secs(90);
 
 /// A tab that leaves may only be reloading.
-const RELOAD: Duration = Duration::from_secs(3);
+const TAB_RELOAD: Duration = Duration::from_secs(3);
 
 /// The browser tabs that have the page open. A hidden tab has no event stream, so each reports regularly.
 ///
 /// It holds each tab's random number, and the time at which it counts as closed.
 #[derive(Debug, Default)]
-pub(super) struct OpenTabs(BTreeMap<u32, Instant>);
+struct OpenTabs(BTreeMap<u32, Instant>);
 
 impl OpenTabs {
-    pub(super) fn report(&mut self, tab: u32, is_open: bool, now: Instant) {
+    fn report(&mut self, tab: u32, is_open: bool, now: Instant) {
         self.0.retain(|_, until| *until > now);
         if self.0.len() < MAX_TABS || self.0.contains_key(&tab) {
-            self.0.insert(tab, now + if is_open { SILENCE } else { RELOAD });
+            self.0.insert(tab, now + if is_open { TAB_SILENCE } else { TAB_RELOAD });
         }
     }
 
-    pub(super) fn any(&self, now: Instant) -> bool {
+    fn any(&self, now: Instant) -> bool {
         self.0.values().any(|until| *until > now)
     }
 }
@@ -280,8 +280,8 @@ mod tests {
         let mut tabs = OpenTabs::default();
         tabs.report(1, true, now);
         tabs.report(2, false, now);
-        assert!(tabs.any(now + RELOAD) && !tabs.any(now + SILENCE));
+        assert!(tabs.any(now + TAB_RELOAD) && !tabs.any(now + TAB_SILENCE));
         tabs.report(1, false, now);
-        assert!(tabs.any(now) && !tabs.any(now + RELOAD));
+        assert!(tabs.any(now) && !tabs.any(now + TAB_RELOAD));
     }
 }

@@ -16,7 +16,7 @@ use crate::project::Project;
 
 pub(crate) use inviting::reopen;
 
-const INTERVAL: Duration = Duration::from_millis(250);
+const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Starts the thread that follows other programs and other machines, even if no page is open.
 pub(crate) fn watch(session: &Arc<Session>) {
@@ -33,7 +33,7 @@ pub(crate) fn watch(session: &Arc<Session>) {
             if let Some(project) = &invited {
                 admit(&session, project);
             }
-            thread::sleep(INTERVAL);
+            thread::sleep(WATCH_INTERVAL);
         }
     });
 }
