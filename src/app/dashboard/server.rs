@@ -3,21 +3,22 @@
 //! Rule: it is read-only. Other machines need the token, and other websites get nothing.
 
 use std::{
+    collections::BTreeMap,
     convert::{Infallible, identity},
     io,
     net::{IpAddr, SocketAddr, TcpListener},
     sync::Arc,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use axum::{
     Router,
     body::{Body, Bytes},
     extract::{DefaultBodyLimit, Path, Request, State},
-    http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header},
+    http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header},
     middleware::{Next, from_fn_with_state},
     response::{IntoResponse, Response},
-    routing::{get, post},
+    routing::{get, post, put},
 };
 use futures::{StreamExt as _, stream};
 use parking_lot::Mutex;
@@ -27,16 +28,9 @@ use tokio::{
 };
 
 use super::{
-    assets, curves_csv,
-    event_history::{History, Line},
-    http::Server,
-    open_tabs::OpenTabs,
-    prometheus::Metrics,
+    assets, curves_csv, event_history::History, http::Server, prometheus::Metrics,
     result::RunResult,
 };
-use axum::http::Method;
-use axum::routing::put;
-use std::time::Instant;
 
 const MAX_VIEWERS: usize = 64;
 const MAX_PICTURE_BYTES: usize = 16 << 20;
@@ -88,13 +82,11 @@ pub(super) fn start(listener: TcpListener, state: Arc<ServerState>) -> io::Resul
 }
 
 fn routes(state: Arc<ServerState>) -> Router {
-    let asset =
-        |Path(name): Path<String>| async move { assets::named(&name).ok_or(StatusCode::NOT_FOUND) };
     let result = |state: State<Arc<ServerState>>| Arc::clone(&state.result);
     let predict = post(move |state, headers, picture| result(state).predict(headers, picture));
     Router::new()
         .route("/", get(|| async { assets::INDEX }))
-        .route("/{name}", get(asset))
+        .route("/{name}", get(assets::serve_asset))
         .route("/events", get(events))
         .route("/tabs/{tab}", put(report_tab).delete(report_tab))
         .route("/log.jsonl", get(log))
@@ -152,12 +144,10 @@ pub(crate) fn query_value<'a>(uri: &'a Uri, name: &str) -> Option<&'a str> {
 
 /// Reads the token from the query or the `Authorization` header.
 fn token_of(request: &Request) -> Option<&str> {
-    let asked = query_value(request.uri(), "token");
-    let bearer = || {
+    query_value(request.uri(), "token").or_else(|| {
         let value = request.headers().get(header::AUTHORIZATION)?;
         value.to_str().ok()?.strip_prefix("Bearer ")
-    };
-    asked.or_else(bearer)
+    })
 }
 
 /// Accepts only `localhost` and IP addresses as `Host`, against DNS rebinding.
@@ -181,12 +171,14 @@ async fn events(State(state): State<Arc<ServerState>>, uri: Uri, headers: Header
     let Ok(permit) = Arc::clone(&state.viewers).try_acquire_owned() else {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     };
+
     let last = headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse().ok());
     // A script cannot set that header on a new stream.
     let last = last.or_else(|| query_value(&uri, "after")?.parse().ok());
     let updates = state.history.updates();
     // A number from the future belongs to an earlier run at this address.
     let after = last.filter(|last| *last <= *updates.borrow()).unwrap_or(0);
+
     let viewer = Viewer { state, updates, after, _permit: permit };
     typed("text/event-stream", Body::from_stream(stream::unfold(viewer, Viewer::next)))
 }
@@ -211,8 +203,10 @@ impl Viewer {
             }
             if let Some(last) = lines.last() {
                 self.after = last.number;
-                let event = |line: &Line| format!("id: {}\ndata: {}\n\n", line.number, line.text);
-                let text: String = lines.iter().map(event).collect();
+                let text: String = lines
+                    .iter()
+                    .map(|line| format!("id: {}\ndata: {}\n\n", line.number, line.text))
+                    .collect();
                 return Some((Ok(Bytes::from(text)), self));
             }
             match timeout(KEEP_ALIVE, self.updates.changed()).await {
@@ -234,17 +228,60 @@ async fn curves(State(state): State<Arc<ServerState>>) -> Response {
 
 /// Streams `head`, then each past event through `render`.
 fn history_body(state: Arc<ServerState>, head: &'static str, render: fn(&str) -> String) -> Body {
-    let next = move |(state, after): (Arc<ServerState>, u64)| async move {
+    let events = stream::unfold((state, 0), move |(state, after)| async move {
         let lines = state.history.after(after);
         let after = lines.last()?.number;
         let text: String = lines.iter().map(|line| render(&line.text)).collect();
         Some((Ok::<_, Infallible>(Bytes::from(text)), (state, after)))
-    };
+    });
     let head = stream::iter([Ok(Bytes::from_static(head.as_bytes()))]);
-    Body::from_stream(head.chain(stream::unfold((state, 0), next)))
+    Body::from_stream(head.chain(events))
 }
 
 async fn metrics(State(state): State<Arc<ServerState>>) -> Response {
     let text = state.metrics.lock().text();
     typed("text/plain; version=0.0.4; charset=utf-8", text)
+}
+
+const MAX_TABS: usize = 64;
+
+/// Browsers run the timers of a hidden tab once a minute.
+const TAB_SILENCE: Duration = Duration::from_secs(90);
+
+/// A tab that leaves may only be reloading.
+const TAB_RELOAD: Duration = Duration::from_secs(3);
+
+/// The browser tabs that have the page open. A hidden tab has no event stream, so each reports regularly.
+///
+/// It holds each tab's random number, and the time at which it counts as closed.
+#[derive(Debug, Default)]
+struct OpenTabs(BTreeMap<u32, Instant>);
+
+impl OpenTabs {
+    fn report(&mut self, tab: u32, is_open: bool, now: Instant) {
+        self.0.retain(|_, until| *until > now);
+        if self.0.len() < MAX_TABS || self.0.contains_key(&tab) {
+            self.0.insert(tab, now + if is_open { TAB_SILENCE } else { TAB_RELOAD });
+        }
+    }
+
+    fn any(&self, now: Instant) -> bool {
+        self.0.values().any(|until| *until > now)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_page_is_open_until_its_last_tab_leaves_or_falls_silent() {
+        let now = Instant::now();
+        let mut tabs = OpenTabs::default();
+        tabs.report(1, true, now);
+        tabs.report(2, false, now);
+        assert!(tabs.any(now + TAB_RELOAD) && !tabs.any(now + TAB_SILENCE));
+        tabs.report(1, false, now);
+        assert!(tabs.any(now) && !tabs.any(now + TAB_RELOAD));
+    }
 }

@@ -12,8 +12,8 @@ use std::{
 use axum::{
     Router,
     body::{Body, Bytes},
-    extract::{DefaultBodyLimit, Path, Query, State},
-    http::{StatusCode, header},
+    extract::{DefaultBodyLimit, Query, State},
+    http::header,
     middleware::from_fn_with_state,
     response::{IntoResponse, Response},
     routing::{get, post},
@@ -34,7 +34,7 @@ use super::{
 };
 use crate::{
     app::{
-        dashboard::{HOME, asset},
+        dashboard::{HOME, assets::serve_asset},
         own_program,
     },
     data::MAX_FILE,
@@ -74,10 +74,9 @@ impl Parameters {
 type Shared = State<Arc<Session>>;
 
 pub(crate) fn routes(session: Arc<Session>, access: Arc<Access>) -> Router {
-    let file = |Path(name): Path<String>| async move { asset(&name).ok_or(StatusCode::NOT_FOUND) };
     Router::new()
         .route("/", get(|| async { HOME }))
-        .route("/{*name}", get(file))
+        .route("/{*name}", get(serve_asset))
         .route("/do", post(act).layer(DefaultBodyLimit::max(MAX_ACTION_BYTES)))
         .route("/upload", post(upload))
         .route("/predict", post(predict).layer(DefaultBodyLimit::max(MAX_FILE as usize)))
@@ -123,7 +122,7 @@ async fn thumbnail(
     Ok(([(header::CONTENT_TYPE, "image/png")], png).into_response())
 }
 
-/// The body is a photo that has been sorted.
+/// Moves the sorted photo in the body to another class.
 async fn correct(
     State(session): Shared,
     Query(asked): Query<Parameters>,
@@ -137,7 +136,8 @@ async fn correct(
     Ok(as_json(&Value::Null))
 }
 
-/// The body is an image, or a table, of which `all_rows` answers more than the first row. With an upload, the image is also sorted.
+/// Answers for the image or the table in the body: for a table's first row, unless `all_rows` is set.
+/// With an upload, the image is also sorted.
 async fn predict(
     State(session): Shared,
     Query(asked): Query<Parameters>,
@@ -157,7 +157,7 @@ async fn predict(
     Ok(as_json(&answer.await?))
 }
 
-/// The body is an image.
+/// Explains the answer for the image in the body.
 async fn explain(
     State(session): Shared,
     Query(asked): Query<Parameters>,
@@ -182,6 +182,7 @@ async fn download(
         block_in_place(|| (&file).take(PIECE).read_to_end(&mut piece))?;
         Ok::<_, io::Error>((!piece.is_empty()).then_some((piece, (file, folder))))
     });
+
     // An exported page must never run with the rights of this one.
     let kind = [
         (header::CONTENT_TYPE, "application/octet-stream"),
@@ -190,7 +191,7 @@ async fn download(
     Ok((kind, [(header::CONTENT_LENGTH, length)], Body::from_stream(pieces)).into_response())
 }
 
-/// Writes the file into a temporary folder, and opens it.
+/// Writes a download into a temporary folder, and opens it.
 fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), PageError> {
     if !DOWNLOADS.contains(&asked.format.as_str()) {
         return Err(PageError::Usage(format!("choose one of {}", DOWNLOADS.join(", "))));
@@ -200,11 +201,12 @@ fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), Page
     let named = asked.project(session).ok();
     let stem = named.as_ref().map_or("model", Project::name);
     let path = folder.path().join(format!("{stem}.{}", asked.format));
-    let has_run = |project: &Project| {
-        project.model().is_ok_and(|model| Some(model.spec.run_id().short()) == asked.run)
-    };
-    let owner =
-        asked.run.as_ref().and_then(|_| session.projects().list().into_iter().find(has_run));
+
+    let owner = asked.run.as_ref().and_then(|run| {
+        let mut projects = session.projects().list().into_iter();
+        projects
+            .find(|project| project.model().is_ok_and(|model| model.spec.run_id().short() == *run))
+    });
     if let Some(project) = owner {
         session.model(&project)?.save(&path)?;
     } else if let Some(run) = &asked.run {

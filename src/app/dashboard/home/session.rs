@@ -92,7 +92,9 @@ impl Session {
 
     /// Ends all that other machines see. The invitation goes first, so that its machines finish a training by themselves.
     pub(crate) fn close(&self) {
-        self.invitation.lock().take().iter().for_each(|invitation| invitation.suspend());
+        if let Some(invitation) = self.invitation.lock().take() {
+            invitation.suspend();
+        }
         self.trainer().end("the page was closed");
         *self.helper() = None;
     }
@@ -108,12 +110,14 @@ impl Session {
 
     pub(super) fn replace_invitation(&self, new: Option<OpenInvitation>) {
         let old = std::mem::replace(&mut *self.invitation.lock(), new.map(Arc::new));
-        old.iter().for_each(|invitation| invitation.end());
+        if let Some(old) = old {
+            old.end();
+        }
     }
 
     /// Ends the invitation, and the sharing that it began.
     pub(super) fn end_invitation(&self) {
-        open_invitation::forget(&self.projects);
+        open_invitation::forget_saved(&self.projects);
         self.replace_invitation(None);
         self.trainer().end_invited_sharing();
     }
@@ -134,7 +138,7 @@ impl Session {
         &self.projects
     }
 
-    /// The project with this id, or without one, of this name.
+    /// The project with this id; without an id, the project of this name.
     pub(super) fn project(&self, name: &str, id: Option<&str>) -> Result<Project, PageError> {
         Ok(id.map_or_else(|| self.projects.open(name), |id| self.projects.with_id(id, name))?)
     }
@@ -198,9 +202,12 @@ impl Session {
     pub(super) fn model(&self, project: &Project) -> Result<Arc<Model>, PageError> {
         let state = project.model_stamp();
         let mut loaded = self.model.lock();
-        if let Some(loaded) = loaded.as_ref().filter(|loaded| loaded.state == state) {
+        if let Some(loaded) = &*loaded
+            && loaded.state == state
+        {
             return Ok(Arc::clone(&loaded.model));
         }
+
         let model = Arc::new(project.model()?);
         for spec in model.specs() {
             load_backbone(
@@ -213,8 +220,7 @@ impl Session {
     }
 }
 
-// FOLDED: What the page's server needs to know of the command that started it.
-
+/// What the page's server needs to know of the command that started it.
 #[derive(Clone, Debug)]
 pub(crate) struct Host {
     /// The network flags for the processes that train.

@@ -1,4 +1,5 @@
 //! The one process of the page, which trains a project or shares it, and the changes between the two.
+//! It also lists who has fetched what was shared.
 //!
 //! Rule: a project is open to the network only through [`Trainer::share`], or for the machines of its invitation. That
 //! lasts for one run, and any change to the examples ends it. So does the end of the invitation that began it.
@@ -14,7 +15,7 @@ use super::{
     training::{Audience, Phase, Training},
 };
 use crate::{
-    project::{Examples, Init, Project, Projects, TrainingJob},
+    project::{Examples, Init, Project, Projects},
     text::shown,
 };
 
@@ -40,9 +41,9 @@ struct EndedSharing {
 #[derive(Debug, Default, Serialize)]
 pub(super) struct State {
     pub(super) process: Option<Phase>,
-    /// Whether a node runs for it.
+    /// Whether a node runs for the project.
     pub(super) shared: bool,
-    /// Whether that node has read the data, and answers.
+    /// Whether the project's node has read the data, and answers.
     listening: bool,
     /// Why the sharing has ended, unless the owner ended it.
     ended: Option<String>,
@@ -69,15 +70,17 @@ impl Trainer {
         }
     }
 
-    /// Without a secret of its own, a project is locked by that of the environment.
+    /// Who can reach the project when it is shared. Without a secret of its own, the environment's secret locks it.
     fn audience(&self, project: &Project) -> Result<Audience, PageError> {
         Ok(Audience::Network { secret: project.read_secret()?.or(self.host.secret.clone()) })
     }
 
     /// Ends the present process, unless it trains another project.
     fn make_way(&mut self, project: &Project, why: &str) -> Result<(), PageError> {
-        let other = self.training.as_ref().filter(|_| self.of(project).is_none());
-        if let Some(other) = other.filter(|other| other.phase() == Phase::Training) {
+        if self.of(project).is_none()
+            && let Some(other) = &self.training
+            && other.phase() == Phase::Training
+        {
             let name = shown(other.project().name());
             return refused(format!("{name} is training; wait for the end, or stop it"));
         }
@@ -86,7 +89,7 @@ impl Trainer {
         Ok(())
     }
 
-    /// In the company of an invitation's machines, the run is shared and waits for them.
+    /// Starts a training. In the company of an invitation's machines, the run is shared and waits for them.
     pub(super) fn train(
         &mut self,
         project: &Project,
@@ -95,12 +98,14 @@ impl Trainer {
     ) -> Result<(), PageError> {
         let network = self.audience(project)?;
         self.make_way(project, "another training began")?;
-        let is_federated = |job: TrainingJob| !job.is_finished() && job.federation().is_some();
+
         // An interrupted federated run cannot go on without its machines.
-        let is_stranded =
-            beginning == Init::Continue && !has_company && project.job().is_some_and(is_federated);
+        let is_stranded = beginning == Init::Continue
+            && !has_company
+            && project.job().is_some_and(|job| !job.is_finished() && job.federation().is_some());
         let beginning = if is_stranded { Init::Afresh } else { beginning };
         let job = project.begin_job(beginning)?;
+
         let audience = if has_company { network } else { Audience::Nobody };
         self.training = Some(Training::start(job, audience, has_company, &self.host)?);
         self.is_invited = has_company;
@@ -110,7 +115,9 @@ impl Trainer {
 
     /// Lets a training begin whose invitation has ended.
     pub(super) fn release_hold(&mut self) {
-        self.training.iter_mut().for_each(Training::release);
+        if let Some(training) = &mut self.training {
+            training.release();
+        }
     }
 
     pub(super) fn training(&mut self, project: &Project) -> Option<&mut Training> {
@@ -131,6 +138,7 @@ impl Trainer {
             self.is_invited = false;
             return Ok(());
         }
+
         self.make_way(project, "another project was shared")?;
         self.is_invited = false;
         self.ended.take_if(|ended| ended.project_id == project.id());
@@ -149,9 +157,12 @@ impl Trainer {
     }
 
     pub(super) fn end_invited_sharing(&mut self) {
-        let shared =
-            self.training.as_ref().filter(|training| self.is_invited && training.is_shared());
-        let Some(project) = shared.map(|training| training.project().clone()) else { return };
+        let Some(training) = &self.training else { return };
+        if !self.is_invited || !training.is_shared() {
+            return;
+        }
+
+        let project = training.project().clone();
         let why = match self.unshare(&project) {
             Ok(()) => "the invitation was ended".to_owned(),
             Err(error) => error.to_string(),
@@ -169,8 +180,9 @@ impl Trainer {
     pub(super) fn unshare(&mut self, project: &Project) -> Result<(), PageError> {
         if self.state(project).shared {
             self.training = None;
-            if let Some(job) =
-                project.job().filter(|job| !job.is_finished() && job.federation().is_none())
+            if let Some(job) = project.job()
+                && !job.is_finished()
+                && job.federation().is_none()
             {
                 self.training = Some(Training::start(job, Audience::Nobody, false, &self.host)?);
             }
@@ -201,13 +213,15 @@ impl Trainer {
         if let Some(why) = training.take_failure_to_serve() {
             self.ended = Some(EndedSharing { project_id: training.project_id().to_owned(), why });
         }
+
         let project = projects.open(training.project().name()).ok();
         let Some(project) = project.filter(|project| project.id() == training.project_id()) else {
             return self.end("the project was renamed or deleted");
         };
-        let Some(training) = self.training.as_ref().filter(|training| training.is_shared()) else {
+        if !training.is_shared() {
             return;
-        };
+        }
+
         let stamp = project.stamp();
         if stamp == self.stamp {
             return;
@@ -220,18 +234,17 @@ impl Trainer {
         self.stamp = stamp;
     }
 
-    /// After a change on the page, which may fall into the same tick of the file system's clock as the last.
+    /// Checks even if the stamp is unchanged: two changes on the page may fall into one tick of the file system's clock.
     pub(super) fn check_anew(&mut self, projects: &Projects) {
         self.stamp.clear();
         self.check(projects);
     }
 }
 
-// FOLDED: Who has fetched a project's data or its model. The list is in the project's folder, so it outlasts the sharing.
-
-/// A further entry replaces the oldest.
+/// The length of the list of fetches. A further entry replaces the oldest.
 const MAX_FETCHES: usize = 512;
 
+/// A machine has fetched a project's data or its model.
 #[derive(Debug, Deserialize, Serialize)]
 pub(super) struct Fetch {
     by: String,
@@ -241,13 +254,14 @@ pub(super) struct Fetch {
     at: u64,
 }
 
-fn path(project: &Project) -> PathBuf {
+/// The list of fetches is in the project's folder, so it outlasts the sharing.
+fn fetches_path(project: &Project) -> PathBuf {
     project.path().join("fetched.json")
 }
 
-/// The latest first.
+/// Who has fetched from the project, the latest first.
 pub(super) fn fetches(project: &Project) -> Vec<Fetch> {
-    serde_json::from_slice(&fs::read(path(project)).unwrap_or_default()).unwrap_or_default()
+    serde_json::from_slice(&fs::read(fetches_path(project)).unwrap_or_default()).unwrap_or_default()
 }
 
 /// Adds a line of `ffp2p join --json` to the list, if it is a `fetched` event.
@@ -263,8 +277,9 @@ pub(super) fn note_fetch(project: &Project, line: &str) {
     all.retain(|earlier| (&earlier.by, &earlier.what) != (&fetch.by, &fetch.what));
     all.insert(0, Fetch { at, ..fetch });
     all.truncate(MAX_FETCHES);
+
     let json = serde_json::json!(all).to_string();
-    if let Err(error) = atomic_file::replace(&path(project), json.as_bytes()) {
+    if let Err(error) = atomic_file::replace(&fetches_path(project), json.as_bytes()) {
         tracing::warn!(%error, "a machine that fetched the project is not listed");
     }
 }

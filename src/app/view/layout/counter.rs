@@ -12,7 +12,20 @@ use crate::{
     text::thousands,
 };
 
-/// Its clones share the bar.
+fn render(label: &str, noun: &str, state: &ProgressState) -> String {
+    let mut figures = Vec::new();
+    let left = state.eta();
+    if !left.is_zero() {
+        figures.push(time_left(left.as_secs_f64()));
+    }
+    let all = state.len().unwrap_or(0);
+    figures.push(format!("{} of {} {noun}", thousands(state.pos()), thousands(all)));
+
+    let percent = (100.0 * state.fraction()) as u64;
+    progress_line(label, percent, &figures, Term::stderr().size().1.into())
+}
+
+/// A bar that counts finished items. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Counter {
     bar: ProgressBar,
@@ -21,29 +34,17 @@ pub(crate) struct Counter {
 }
 
 impl Counter {
-    /// `noun` is a plural.
+    /// `noun` names the items, in the plural.
     pub(crate) fn new(label: &'static str, noun: &'static str, is_wanted: bool) -> Self {
-        let line = move |state: &ProgressState, out: &mut dyn Write| {
-            let left = Some(state.eta()).filter(|left| !left.is_zero());
-            let left = left.map(|left| time_left(left.as_secs_f64()));
-            let count = format!(
-                "{} of {} {noun}",
-                thousands(state.pos()),
-                thousands(state.len().unwrap_or(0))
-            );
-            let figures = Vec::from_iter(left.into_iter().chain([count]));
-            let percent = (100.0 * state.fraction()) as u64;
-            let _ = out.write_str(&progress_line(
-                label,
-                percent,
-                &figures,
-                Term::stderr().size().1.into(),
-            ));
-        };
         let style =
             ProgressStyle::with_template("{line}").unwrap_or_else(|_| ProgressStyle::default_bar());
         let bar = ProgressBar::hidden()
-            .with_style(style.with_key("line", line))
+            .with_style(style.with_key(
+                "line",
+                move |state: &ProgressState, out: &mut dyn Write| {
+                    let _ = out.write_str(&render(label, noun, state));
+                },
+            ))
             .with_finish(ProgressFinish::AndClear);
         Self {
             bar,
@@ -52,7 +53,7 @@ impl Counter {
         }
     }
 
-    /// A job of under a second shows nothing.
+    /// Updates the count. A job of under a second shows nothing.
     pub(crate) fn set(&self, done: u64, of: u64) {
         if self.is_wanted && self.bar.is_hidden() && self.bar.elapsed() >= PROGRESS && done < of {
             self.bar.set_draw_target(ProgressDrawTarget::stderr());
@@ -63,7 +64,7 @@ impl Counter {
         });
     }
 
-    /// The count so far was no work, and says nothing about the speed.
+    /// Restarts the estimate, for when the count so far took no work.
     pub(crate) fn forget_speed(&self) {
         self.bar.reset_eta();
     }
@@ -76,7 +77,7 @@ impl Counter {
         self.bar.eta()
     }
 
-    /// Prints a line on standard output. Drawing the bar again takes longer than that.
+    /// Prints a line on standard output. Redrawing the bar is slow, so that happens only if they share a terminal.
     pub(crate) fn line(&self, text: &str) {
         if self.shares_terminal { self.above(|| line(text)) } else { line(text) }
     }
