@@ -54,7 +54,7 @@
 pub mod app;
 pub mod backbone;
 pub mod cache;
-mod deprecated;
+mod compat;
 pub mod events;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
@@ -73,15 +73,15 @@ pub mod train;
 pub use blake3;
 pub use bytes;
 #[expect(deprecated, reason = "the old names stay public")]
-pub use deprecated::{
+pub use compat::deprecated::{
     bench, checkpoint, diverged, export, features, pool, schedule, sequential, sim,
 };
 #[cfg(feature = "cli")]
 #[expect(deprecated, reason = "the old names stay public")]
-pub use deprecated::{cli, commands, dashboard, view};
+pub use compat::deprecated::{cli, commands, dashboard, view};
 #[cfg(feature = "net")]
 #[expect(deprecated, reason = "the old names stay public")]
-pub use deprecated::{config, sharing};
+pub use compat::deprecated::{config, sharing};
 pub use events::Event;
 pub use ffp2p_data as data;
 use ffp2p_data::text;

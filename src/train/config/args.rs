@@ -18,14 +18,15 @@ use super::{RunConfig, SpecArgsError};
 use crate::{
     data::Reading,
     ff,
-    spec::{self, Run, SpecBuilder, as_text, first_settings, settings_table},
+    spec::{self, Run, SpecBuilder, as_text, settings_table},
 };
 
 /// The heading of the table's first group.
-const DATA: &str = "Data and length (part of the spec)";
+pub(crate) const DATA: &str = "Data and length (part of the spec)";
 
 /// Switches that keep the ids of earlier versions. The help leaves them out.
-const HIDDEN: [&str; 5] = ["probe_fits", "split", "fast_decode", "late_fit", "compact_photos"];
+pub(crate) const HIDDEN: [&str; 5] =
+    ["probe_fits", "split", "fast_decode", "late_fit", "compact_photos"];
 
 macro_rules! parser {
     (NAME, $type:ty) => {
@@ -38,8 +39,9 @@ macro_rules! parser {
         clap::value_parser!($type)
     };
 }
+pub(crate) use parser;
 
-fn data_help() -> String {
+pub(crate) fn data_help() -> String {
     format!(
         "Data set: a file or a folder of photos or tables [default: digits]\n\n\
          Its kind is detected, or named as one of `{}`. A folder has a subfolder of images for each class, or `train/CLASS` and `test/CLASS`, and \
@@ -48,7 +50,8 @@ fn data_help() -> String {
     )
 }
 
-macro_rules! args {
+/// Declares a struct of flags for some rows of the table. The names that it uses must be in scope.
+macro_rules! flags_struct {
     ($(#[$about:meta])* struct $args:ident; $($group:literal {$(
         #[doc = $help:literal] $(#[doc = $note:literal])*
         $name:ident($placeholder:ident): $type:ty $(= $default:expr)? $(=> $part:ident.$field:ident)?
@@ -98,7 +101,7 @@ macro_rules! args {
 
         impl $args {
             /// These arguments, without the spec file.
-            pub(super) fn given(self) -> RunConfig {
+            pub(crate) fn given(self) -> RunConfig {
                 let Self { data, init, image_size, test_share, .. } = self;
                 let mut settings = SpecBuilder::default();
                 $($(settings.$name = self.$name.map(Into::into);)*)*
@@ -131,10 +134,11 @@ macro_rules! args {
         }
     };
 }
+pub(crate) use flags_struct;
 
 macro_rules! all_flags {
     ($($rows:tt)*) => {
-        args! {
+        flags_struct! {
             /// The unchecked settings from flags or from a TOML file.
             #[non_exhaustive]
             struct SpecFlags; $($rows)*
@@ -142,26 +146,16 @@ macro_rules! all_flags {
     };
 }
 
-macro_rules! first_flags {
-    ($($rows:tt)*) => {
-        args! {
-            /// As [`SpecFlags`], without the flags that came after version 0.2.0.
-            struct SpecArgs; $($rows)*
-        }
-    };
-}
-
 settings_table!(all_flags);
-first_settings!(first_flags spec::Recipe;);
 
-fn read_toml(path: &Path) -> Result<SpecFlags, SpecArgsError> {
+pub(crate) fn read_toml(path: &Path) -> Result<SpecFlags, SpecArgsError> {
     let error = |reason: String| SpecArgsError::File { path: path.to_owned(), reason };
     let text = std::fs::read_to_string(path).map_err(|cause| error(cause.to_string()))?;
     toml::from_str(&text).map_err(|cause| error(cause.to_string().trim().replace('\n', " ")))
 }
 
 /// Further methods for `#[arg(...)]`.
-trait SettingArg {
+pub(crate) trait SettingArg {
     fn placeholder(self, name: &'static str) -> Self;
     fn describe(self, help: &str, default: &str, notes: &str) -> Self;
 }

@@ -1,7 +1,7 @@
 //! From flags and a TOML file to the settings of a run. No data are read here.
 
 #[cfg(feature = "cli")]
-mod args;
+pub(crate) mod args;
 #[cfg(test)]
 #[cfg(feature = "cli")]
 mod page_tests;
@@ -28,9 +28,12 @@ use crate::{
     text::{megabytes, shown, shown_path},
 };
 #[cfg(feature = "cli")]
-pub(crate) use args::choice;
+pub use args::SpecFlags;
 #[cfg(feature = "cli")]
-pub use args::{SpecArgs, SpecFlags};
+pub(crate) use args::choice;
+
+#[cfg(feature = "cli")]
+pub use crate::compat::spec_args::SpecArgs;
 
 /// Why the flags and the spec file give no spec.
 #[derive(Debug, thiserror::Error)]
