@@ -1,6 +1,5 @@
 //! The two models of a tuning.
 
-mod choice;
 pub(super) mod comparison;
 pub(super) mod quick_file;
 pub(super) mod recorded;

@@ -369,16 +369,7 @@ impl Reporter {
             store: store.map(str::to_owned),
         }));
     }
-}
 
-/// Whether no other node trains, now or after a pause.
-pub(super) fn is_alone(snapshot: &Snapshot) -> bool {
-    !snapshot.peers.iter().skip(1).any(|peer| matches!(peer.role, Role::Worker | Role::Paused))
-}
-
-// FOLDED: Reports audit coverage. A node vouches only for its own audits; peers' counts are unverified.
-
-impl Reporter {
     /// Reports the counts of the nodes that have checked something since the last time.
     fn audits(&mut self, snapshot: &Snapshot) {
         let before = std::mem::take(&mut self.audits);
@@ -420,11 +411,7 @@ impl Reporter {
         };
         self.sink.on_note(NoteKind::Routine, message);
     }
-}
 
-// FOLDED: Turns the notices of the state machine into events.
-
-impl Reporter {
     /// Reports a notice from the state machine. The shell handles completion.
     pub(super) fn on_notice(&mut self, notice: Notice) {
         let event = match notice {
@@ -518,6 +505,11 @@ impl Reporter {
             peer: checkpoint.by.to_string(),
         }
     }
+}
+
+/// Whether no other node trains, now or after a pause.
+pub(super) fn is_alone(snapshot: &Snapshot) -> bool {
+    !snapshot.peers.iter().skip(1).any(|peer| matches!(peer.role, Role::Worker | Role::Paused))
 }
 
 // FOLDED: The traffic event. It lists only the busiest links, to keep logs small in large runs.

@@ -1,6 +1,5 @@
 //! The trainer thread, which executes commands in order and knows nothing about peers.
 
-mod account;
 mod commands;
 mod compute_gate;
 mod input_cache;

@@ -32,6 +32,9 @@ pub(crate) use by_layers::ByLayers;
 /// The outputs of a layer in a chapter: encoded, by step and shard.
 type Encoded = Vec<Vec<Vec<u8>>>;
 
+/// The bytes of checkpoints, by shard and steps done.
+type Stored<'a> = BTreeMap<(ShardId, u64), &'a Bytes>;
+
 /// A run that is trained in one process.
 #[derive(Debug)]
 pub struct Sequential {
@@ -402,16 +405,7 @@ impl Sequential {
         let diverged = |_| Diverged::new(spec, below, step + 1, Fault::Weights);
         shards.map(|shards| concat(&shards)).map_err(diverged)
     }
-}
 
-// FOLDED: Saving and resuming a sequential run.
-// FOLDED: Rule: a resumed run gives the same bytes as an uninterrupted one, so it resumes only at a step
-// FOLDED: with a complete set of checkpoints.
-
-/// The bytes of checkpoints, by shard and steps done.
-type Stored<'a> = BTreeMap<(ShardId, u64), &'a Bytes>;
-
-impl Sequential {
     /// The checkpoints needed to resume here; empty if that is impossible.
     pub fn checkpoints(&self) -> Vec<(Checkpoint, Bytes)> {
         let Some(step) = self.step() else { return Vec::new() };
