@@ -1,6 +1,6 @@
-//! The time of a training step, next to that of the matrix products in it.
+//! The time of a training step, as a whole, by phase and on more threads.
 //!
-//! The two are timed alternately and the median counts, so a busy machine slows both alike.
+//! A step and its matrix products are timed alternately and the median counts, so a busy machine slows both alike.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -104,7 +104,7 @@ impl StepCost {
     }
 }
 
-/// Times steps of a spec on its own data, in `rounds` rounds.
+/// ThreadTimes steps of a spec on its own data, in `rounds` rounds.
 ///
 /// # Errors
 /// If the data set is smaller than a mini-batch.
@@ -228,7 +228,7 @@ impl Bench {
     }
 }
 
-/// Times the activation batches, layer by layer; the time does not depend on the values.
+/// ThreadTimes the activation batches, layer by layer; the time does not depend on the values.
 fn activation_batches(spec: &NetworkSpec) -> Vec<BatchCost> {
     let shards = (0..spec.depth()).map(|layer| Shard { layer, index: 0 });
     let time = |shard| {
@@ -270,30 +270,27 @@ pub fn peak_memory() -> Option<u64> {
     Some(kibibytes * 1024)
 }
 
-// FOLDED: A profiler for the phases of a step.
-// FOLDED: Each thread is timed separately between [`Mark`]s, so times are thread-seconds.
-
 /// The work of a thread: a layer's phase, once it is marked.
-type Work = (usize, Option<Phase>);
+type ThreadWork = (usize, Option<Phase>);
 
 /// Thread time by layer and phase.
 type Spent = BTreeMap<(usize, Phase), Duration>;
 
-/// Workers that time their threads.
+/// Workers that time each thread separately between [`Mark`]s, so their times are thread-seconds.
 struct Clocked<'a> {
     inner: &'a dyn Workers,
-    times: Mutex<Times>,
+    times: Mutex<ThreadTimes>,
 }
 
 #[derive(Default)]
-struct Times {
-    now: HashMap<ThreadId, (Work, Instant)>,
+struct ThreadTimes {
+    now: HashMap<ThreadId, (ThreadWork, Instant)>,
     spent: Spent,
 }
 
-impl Times {
+impl ThreadTimes {
     /// Ends the work of this thread, and returns it.
-    fn end(&mut self) -> Work {
+    fn end(&mut self) -> ThreadWork {
         let Some((work, since)) = self.now.remove(&std::thread::current().id()) else {
             return (0, None);
         };
@@ -303,7 +300,7 @@ impl Times {
         work
     }
 
-    fn begin(&mut self, work: Work) {
+    fn begin(&mut self, work: ThreadWork) {
         self.now.insert(std::thread::current().id(), (work, Instant::now()));
     }
 }
@@ -349,20 +346,20 @@ impl Workers for Clocked<'_> {
     }
 }
 
-// FOLDED: Predicts the time of a step on more threads than this machine has.
-// FOLDED: The step is split for that many, and its parts are timed one after another. Memory bandwidth and shared caches are
-// FOLDED: ignored, so the result is an upper bound on the speed.
-
 /// What waking threads and waiting for them is taken to cost.
-const FORK: Duration = Duration::from_micros(5);
+const FORK_COST: Duration = Duration::from_micros(5);
 
+/// Workers that predict the time of a step on more threads than this machine has.
+///
+/// The step is split for that many, and its parts are timed one after another. Memory bandwidth and shared caches are
+/// ignored, so the result is an upper bound on the speed.
 struct CriticalPath {
     threads: usize,
-    state: Mutex<State>,
+    state: Mutex<PathState>,
 }
 
 #[derive(Clone, Copy)]
-struct State {
+struct PathState {
     /// The threads of the part that is running.
     free: usize,
     /// The predicted time at `since`.
@@ -374,7 +371,11 @@ impl CriticalPath {
     fn new(threads: usize) -> Self {
         Self {
             threads,
-            state: Mutex::new(State { free: threads, time: Duration::ZERO, since: Instant::now() }),
+            state: Mutex::new(PathState {
+                free: threads,
+                time: Duration::ZERO,
+                since: Instant::now(),
+            }),
         }
     }
 
@@ -385,7 +386,7 @@ impl CriticalPath {
     }
 
     fn resume(&self, free: usize, time: Duration) {
-        *self.state.lock() = State { free, time, since: Instant::now() };
+        *self.state.lock() = PathState { free, time, since: Instant::now() };
     }
 }
 
@@ -397,7 +398,8 @@ impl Workers for CriticalPath {
     fn run<'a>(&self, tasks: Vec<Task<'a>>) {
         let free = self.state.lock().free;
         let lanes = free.min(tasks.len()).max(1);
-        let mut ends = vec![self.elapsed() + if lanes > 1 { FORK } else { Duration::ZERO }; lanes];
+        let mut ends =
+            vec![self.elapsed() + if lanes > 1 { FORK_COST } else { Duration::ZERO }; lanes];
         for task in tasks {
             self.resume(free / lanes, ends[0]);
             task();

@@ -1,4 +1,6 @@
-//! A tuned transformer as a folder that `transformers` loads. Its classifier reads several blocks, and has a file of its own.
+//! A tuned model under the published names of its pretrained network: as a file, or as a folder that `transformers` loads.
+//!
+//! A transformer's classifier reads several blocks, and has a file of its own.
 
 use std::{
     collections::BTreeMap,
@@ -163,8 +165,7 @@ fn preprocessor(frame: Frame, encoder: &Encoder) -> Value {
     })
 }
 
-// FOLDED: A tuned model as the weights of its pretrained network under their published names. The heads of the lower stages are left out.
-
+/// Writes tensors that have their published names, and so no heads of the lower stages.
 pub(crate) fn write_published(
     file: &mut impl Write,
     tensors: &[Tensor],

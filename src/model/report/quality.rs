@@ -1,4 +1,4 @@
-//! How good a model is, in words: its accuracy, or the metrics of labels or a number.
+//! How good a model is, in words: its accuracy with a confidence interval, or the metrics of labels or a number.
 
 use crate::{
     data::{counted, rounded},
@@ -102,8 +102,6 @@ pub(crate) fn metrics_in_words(metrics: &MetricValues, count: usize) -> String {
     };
     Vec::from_iter(metrics.iter().take(count).map(named)).join(", ")
 }
-
-// FOLDED: An accuracy, with how far it can be trusted.
 
 pub(crate) fn percent(share: Option<f64>) -> String {
     share.map_or_else(|| "-".to_owned(), |share| format!("{:.1} %", 100.0 * share))

@@ -161,13 +161,11 @@ impl fmt::Display for Comparison {
     }
 }
 
-// FOLDED: The choice of one model, for tunings with the defaults of version 0.6 or with `--layers`.
-
 /// With this many held-out photos the quick model has to lead by a standard error, because a smaller lead is mostly chance.
 /// With fewer, the tuned one has to, unless the baseline grants it a margin.
 pub(super) const MANY_HELD_OUT: usize = 60;
 
-/// `weights` has one for each held-out photo.
+/// Chooses one model, for tunings with the defaults of version 0.6 or with `--layers`. `weights` has one for each held-out photo.
 pub(super) fn tuned_wins(quick: &QuickTrial, tuned: &HeldOut, fit: Fit, weights: &[f64]) -> bool {
     let pairs = quick.errors.iter().zip(tuned.errors(fit)).zip(weights);
     let gains: Vec<f64> = pairs

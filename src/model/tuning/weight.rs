@@ -1,4 +1,4 @@
-//! The weight of the tuned model in a mean with the quick one.
+//! An ensemble: the weighted mean of the tuned and the quick model's probabilities, and the choice of its weight.
 
 use ndarray::Array2;
 
@@ -70,9 +70,7 @@ fn without_negligible(percent: u8) -> u8 {
     }
 }
 
-// FOLDED: The arithmetic of an ensemble: a weighted mean of the tuned and the quick model's probabilities.
-
-/// Both are photos x classes.
+/// The mean of the probabilities of both models, which are photos x classes.
 pub(in crate::model) fn weighted_mean(
     tuned: Array2<f32>,
     quick: &Array2<f32>,

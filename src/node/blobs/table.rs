@@ -1,4 +1,4 @@
-//! The location of each blob: memory, the spill file, or lost.
+//! Where blobs are: the table of their locations, and the spill file.
 //!
 //! Rule: the lock is never held during a disk write.
 
@@ -185,13 +185,10 @@ impl Shared {
     }
 }
 
-// FOLDED: The spill file, for blobs over the memory budget.
-// FOLDED: It is unlinked, so it disappears however the process ends. All blobs share it, because one file
-// FOLDED: per blob could exhaust the file descriptors.
-
-/// Bytes written at once.
+/// Bytes written to the spill file at once.
 const PIECE: usize = 1 << 20;
 
+/// A range of the spill file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Extent {
     at: u64,
@@ -239,6 +236,8 @@ impl FreeList {
     }
 }
 
+/// The file for blobs over the memory budget. It is unlinked, so it disappears however the process ends. All blobs share it,
+/// because one file per blob could exhaust the file descriptors.
 #[derive(Debug)]
 pub(super) struct Spill(Mutex<File>);
 

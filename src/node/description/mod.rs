@@ -1,4 +1,4 @@
-//! How a node describes its run and its data to others.
+//! How a node describes its run, its data or its invitation to others.
 //!
 //! Rule: private data are described only by their form, never by their number of samples.
 
@@ -99,30 +99,28 @@ pub(crate) fn in_words(data: &AboutData) -> String {
     format!("{kind}, {samples} of {form}, {classes}")
 }
 
-// FOLDED: An invitation to contribute to a project, as it appears on the network. Like a run it has an id, so that its
-// FOLDED: machines meet, but no spec.
-
 /// The bytes at the start of an invitation's id, which are random. The rest marks it as one.
-const RANDOM: usize = 8;
+const INVITATION_PREFIX: usize = 8;
 /// What the host gives in place of a spec. Its members give nothing.
-const HOST: &str = "an invitation";
+const INVITATION_SPEC: &str = "an invitation";
 
-fn mark() -> Hash {
+fn invitation_mark() -> Hash {
     Hash::of(b"ffp2p: an invitation")
 }
 
 pub(crate) fn is_invitation(id: Hash) -> bool {
-    id.0[RANDOM..] == mark().0[RANDOM..]
+    id.0[INVITATION_PREFIX..] == invitation_mark().0[INVITATION_PREFIX..]
 }
 
 /// The announcement of a new invitation.
 pub(crate) fn announcement(name: &str) -> RunInfo {
-    let mut id = mark();
-    id.0[..RANDOM].copy_from_slice(&RandomState::new().hash_one(()).to_le_bytes());
-    RunInfo { id, spec: HOST.into(), name: Some(name.to_owned()), data: None }
+    let mut id = invitation_mark();
+    id.0[..INVITATION_PREFIX].copy_from_slice(&RandomState::new().hash_one(()).to_le_bytes());
+    RunInfo { id, spec: INVITATION_SPEC.into(), name: Some(name.to_owned()), data: None }
 }
 
-/// An invitation, as another machine sees it.
+/// An invitation to contribute to a project, as another machine sees it. Like a run it has an id, so that its machines meet,
+/// but it has no spec.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Invitation {
     pub(crate) id: Hash,
@@ -135,8 +133,10 @@ pub(crate) struct Invitation {
 impl Invitation {
     /// `None` unless the host of an invitation has answered.
     pub(crate) fn of(found: &Found) -> Option<Self> {
-        let about =
-            found.about.as_ref().filter(|_| is_invitation(found.run) && found.spec == HOST)?;
+        let about = found
+            .about
+            .as_ref()
+            .filter(|_| is_invitation(found.run) && found.spec == INVITATION_SPEC)?;
         let name = about.run.clone()?;
         let host_name = about.node.clone();
         Some(Self { id: found.run, name, host: found.peer, host_name })

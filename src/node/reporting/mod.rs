@@ -173,7 +173,7 @@ impl Reporter {
     }
 
     pub(super) fn traffic(&mut self, traffic: Traffic, links: Vec<(NodeId, Link)>) {
-        self.sink.on_event(&event(self.me, self.names.of(self.me), traffic, links));
+        self.sink.on_event(&traffic_event(self.me, self.names.of(self.me), traffic, links));
     }
 
     pub(super) fn fetched(&mut self, peer: NodeId, what: Fetched) {
@@ -370,7 +370,7 @@ impl Reporter {
         }));
     }
 
-    /// Reports the counts of the nodes that have checked something since the last time.
+    /// Reports the audit counts that have changed. A node vouches only for its own; those of peers are unverified.
     fn audits(&mut self, snapshot: &Snapshot) {
         let before = std::mem::take(&mut self.audits);
         for peer in &snapshot.peers {
@@ -512,11 +512,15 @@ pub(super) fn is_alone(snapshot: &Snapshot) -> bool {
     !snapshot.peers.iter().skip(1).any(|peer| matches!(peer.role, Role::Worker | Role::Paused))
 }
 
-// FOLDED: The traffic event. It lists only the busiest links, to keep logs small in large runs.
-
+/// Only the busiest links are listed, to keep logs small in large runs.
 const MAX_LINKS: usize = 16;
 
-fn event(me: NodeId, name: String, traffic: Traffic, mut links: Vec<(NodeId, Link)>) -> Event {
+fn traffic_event(
+    me: NodeId,
+    name: String,
+    traffic: Traffic,
+    mut links: Vec<(NodeId, Link)>,
+) -> Event {
     links
         .sort_by_key(|(peer, link)| (Reverse(link.bytes_in.saturating_add(link.bytes_out)), *peer));
     links.truncate(MAX_LINKS);
@@ -542,7 +546,7 @@ mod tests {
             (NodeId([at; 32]), Link { bytes_in: at.into(), bytes_out: 1, round_trip })
         };
         let links = (0..40).map(link).collect();
-        let event = event(NodeId([99; 32]), "attic".to_owned(), Traffic::default(), links);
+        let event = traffic_event(NodeId([99; 32]), "attic".to_owned(), Traffic::default(), links);
         let Event::Traffic { links, .. } = event else { panic!("{event:?}") };
         assert_eq!(links.len(), MAX_LINKS);
         assert_eq!((links[0].bytes_in, links[0].round_trip_ms), (39, 1.5));

@@ -1,4 +1,4 @@
-//! Turns network events into notes. The full search report is shown only if something went wrong.
+//! Notes on the network: its events, and the warning that a run is open. The full search report is shown only if something went wrong.
 
 use ffp2p_net::{Event, Finding, MdnsReport, Report, Via};
 
@@ -93,20 +93,18 @@ fn has_fault(report: &Report) -> bool {
             .any(|peer| matches!(peer.via, Via::Mdns | Via::Peer) && !peer.has_left())
 }
 
-// FOLDED: The warning that a run is open to strangers.
-
-const WITH_DATA: &str = "this run is open: anybody on this network can join it, and is given its data set; \
+const OPEN_WITH_DATA: &str = "this run is open: anybody on this network can join it, and is given its data set; \
     --secret locks it (--placement federated keeps data where they are)";
-const WITHOUT_DATA: &str =
+const OPEN_WITHOUT_DATA: &str =
     "this run is open: anybody on this network can join it; --secret locks it";
 
-/// `None` if a secret or an allow list protects the run.
+/// The warning that a run is open to strangers; `None` if a secret or an allow list protects the run.
 pub(crate) fn warning(run: &Run, is_open: bool) -> Option<Note> {
     is_open.then(|| {
         let (message, included) = if manifest(run).is_some() {
-            (WITH_DATA, ", data included")
+            (OPEN_WITH_DATA, ", data included")
         } else {
-            (WITHOUT_DATA, "")
+            (OPEN_WITHOUT_DATA, "")
         };
         Note::new(message).with_kind(NoteKind::Exposure).headline(
             Topic::Sharing,

@@ -253,19 +253,18 @@ impl Drop for Scorer<'_> {
     }
 }
 
-// FOLDED: Where a node's time goes, from its first step on.
-// FOLDED: The compute gate runs one activity at a time, so the times add up. The network has threads of its own: on a busy
-// FOLDED: processor it makes each activity take longer.
-
+/// Where a node's time goes, from its first step on. The gate runs one activity at a time, so the times add up.
+///
+/// The network has threads of its own: on a busy processor it makes each activity take longer.
 #[derive(Debug, Default)]
-pub(crate) struct Account {
+struct Account {
     /// `None` before the first step.
     current: Option<(Activity, Instant)>,
     spent: [Duration; Activity::ALL.len()],
 }
 
 impl Account {
-    pub(crate) fn switch(&mut self, next: Activity, now: Instant) {
+    fn switch(&mut self, next: Activity, now: Instant) {
         if let Some((activity, since)) = self.current {
             self.spent[activity as usize] += now.saturating_duration_since(since);
         }
@@ -275,7 +274,7 @@ impl Account {
     }
 
     /// The time of each of [`Activity::ALL`].
-    pub(crate) fn spent(&mut self, now: Instant) -> Vec<Duration> {
+    fn spent(&mut self, now: Instant) -> Vec<Duration> {
         if let Some((activity, _)) = self.current {
             self.switch(activity, now);
         }

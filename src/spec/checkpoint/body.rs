@@ -1,6 +1,6 @@
 //! The body of a checkpoint or change: each parameter's values and moments, then the statistics.
 //!
-//! Rule: the bytes are untrusted. Nothing is allocated before their length has been checked.
+//! Rule: the bytes are untrusted. Nothing is allocated before their length has been checked, and no error quotes them.
 
 use ndarray::Array2;
 
@@ -183,9 +183,6 @@ impl Reader<'_> {
         self.rest.split_off(..expected).ok_or(CheckpointError::Length { expected, found })
     }
 }
-
-// FOLDED: Errors of decoding a checkpoint.
-// FOLDED: Rule: messages never quote the bytes, which are untrusted.
 
 /// Why a checkpoint cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

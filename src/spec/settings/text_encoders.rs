@@ -1,4 +1,4 @@
-//! What the id of a text encoder says, and the two that ffp2p itself may choose.
+//! What the id of a text encoder says, and the list of the encoders that ffp2p itself may choose.
 
 use serde::{Deserialize, Serialize};
 
@@ -74,9 +74,7 @@ pub(crate) fn multilingual_encoder() -> BackboneId {
     text_weights(BackboneId::of_hash(HASH, BYTES), description, origin.as_ref())
 }
 
-// FOLDED: The encoders that ffp2p itself may choose, for photos and for text.
-
-/// The encoders whose commit and hash are known beforehand, by their repositories.
+/// The encoders for photos and for text whose commit and hash are known beforehand, by their repositories.
 pub(crate) fn pinned_encoders() -> impl Iterator<Item = (&'static str, BackboneId)> {
     [
         (SIGLIP, siglip()),

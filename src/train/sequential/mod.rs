@@ -1,6 +1,7 @@
 //! The sequential reference: every cell of a run in one process, chapter by chapter.
 //!
-//! Rule: every placement must produce the same bytes as this code.
+//! Rule: every placement must produce the same bytes as this code. So must a resumed run, which therefore resumes only at a
+//! step with a complete set of checkpoints.
 
 #[cfg(feature = "net")]
 mod by_layers;

@@ -1,7 +1,7 @@
 //! Simulates a run in virtual time, to predict its duration on machines that the user describes.
 //!
 //! The nodes run the real protocol ([`ffp2p_proto::sim`]); only step times and result sizes come from a model. The
-//! result is deterministic.
+//! result is deterministic. It also shows a newcomer's effect, and which flags would let more machines help.
 
 mod ceiling;
 mod churn;
@@ -366,9 +366,7 @@ impl Steady {
     }
 }
 
-// FOLDED: The search for a flag with which more machines help.
-
-/// A change that adds parallel work, or saves traffic.
+/// A change of settings that adds parallel work, or saves traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
     LongerChapters,
@@ -416,28 +414,26 @@ pub(crate) fn helpful_changes<T>(
     })
 }
 
-// FOLDED: The effect of a joining machine on a run's speed.
-// FOLDED: The measure matches `tests/lab/newcomer.py`: the work done in two seconds, relative to the twenty before the join.
+/// The length of the sliding window in which a newcomer's effect is measured.
+const WINDOW_SECONDS: f64 = 2.0;
 
-/// The length of the sliding window, in seconds.
-const WINDOW: f64 = 2.0;
-
-/// The step of the sliding window, in seconds.
-const TICK: f64 = 0.25;
+/// The step of the sliding window.
+const TICK_SECONDS: f64 = 0.25;
 
 /// The seconds before the join that give the baseline.
-const BEFORE: f64 = 20.0;
+const BASELINE_SECONDS: f64 = 20.0;
 
-/// Time after which the newcomer has settled in, seconds.
-const GRACE: f64 = 8.0;
+/// Time after which the newcomer has settled in.
+const SETTLING_SECONDS: f64 = 8.0;
 
 /// The measured fraction of the time after the join. The rest is the pipeline draining.
-const COUNTED: f64 = 0.8;
+const MEASURED_SHARE: f64 = 0.8;
 
 /// Fraction of the normal speed below which a run is slow.
-const SLOW: f64 = 0.9;
+const SLOW_SHARE: f64 = 0.9;
 
 /// The speed after a machine joined, relative to the normal one.
+// As in `tests/lab/newcomer.py`: the work done in two seconds, relative to the twenty before the join.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Newcomer {
     /// Start of the machine, seconds after the first step.
@@ -458,36 +454,39 @@ impl Newcomer {
         let times: Vec<f64> = found.parts.iter().map(|part| part.us as f64 / 1e6).collect();
         let at = found.started_us as f64 / 1e6;
         let end = times.last().copied()?;
-        let from = at - BEFORE;
-        let until = at + COUNTED * (end - at);
+        let from = at - BASELINE_SECONDS;
+        let until = at + MEASURED_SHARE * (end - at);
         if from < 0.0 {
             return None;
         }
-        let speed =
-            |from: f64, until: f64| (done(&times, until) - done(&times, from)) / (until - from);
+        let speed = |from: f64, until: f64| {
+            (parts_done(&times, until) - parts_done(&times, from)) / (until - from)
+        };
         let normal = speed(from, at);
         let windows = |from: f64, until: f64| -> Vec<f64> {
-            let ticks = ((until - WINDOW - from) / TICK) as usize;
-            let begin = |tick| from + TICK * tick as f64;
-            (0..ticks).map(|tick| speed(begin(tick), begin(tick) + WINDOW) / normal).collect()
+            let ticks = ((until - WINDOW_SECONDS - from) / TICK_SECONDS) as usize;
+            let begin = |tick| from + TICK_SECONDS * tick as f64;
+            (0..ticks)
+                .map(|tick| speed(begin(tick), begin(tick) + WINDOW_SECONDS) / normal)
+                .collect()
         };
         let before = windows(from, at);
         let after = windows(at, until);
-        let later = speed(at + GRACE, until) / normal;
+        let later = speed(at + SETTLING_SECONDS, until) / normal;
         let lowest = |speeds: &[f64]| speeds.iter().copied().fold(f64::INFINITY, f64::min);
-        let settled = until > at + GRACE + WINDOW && normal > 0.0;
+        let settled = until > at + SETTLING_SECONDS + WINDOW_SECONDS && normal > 0.0;
         settled.then(|| Self {
             at,
             lowest_before: lowest(&before),
             lowest_after: lowest(&after),
-            slow_seconds: TICK * longest(&after) as f64,
+            slow_seconds: TICK_SECONDS * longest_slow_streak(&after) as f64,
             later,
         })
     }
 }
 
 /// The number of parts done at a time, interpolated between their completion times.
-fn done(times: &[f64], at: f64) -> f64 {
+fn parts_done(times: &[f64], at: f64) -> f64 {
     let count = times.partition_point(|time| *time <= at);
     let begin = count.checked_sub(1).map_or(0.0, |last| times[last]);
     let part = times.get(count).map_or(0.0, |end| ((at - begin) / (end - begin)).clamp(0.0, 1.0));
@@ -495,8 +494,8 @@ fn done(times: &[f64], at: f64) -> f64 {
 }
 
 /// The longest streak of slow windows.
-fn longest(speeds: &[f64]) -> usize {
-    speeds.split(|speed| *speed >= SLOW).map(<[f64]>::len).max().unwrap_or(0)
+fn longest_slow_streak(speeds: &[f64]) -> usize {
+    speeds.split(|speed| *speed >= SLOW_SHARE).map(<[f64]>::len).max().unwrap_or(0)
 }
 
 #[cfg(test)]

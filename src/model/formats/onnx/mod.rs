@@ -55,7 +55,7 @@ pub(crate) fn to_onnx(
         outputs = graph.op("Add", &[&of_tuned, &of_quick]);
         scores = outputs.clone();
     }
-    write(&mut graph, &model.spec.network, &scores, &outputs);
+    name_outputs(&mut graph, &model.spec.network, &scores, &outputs);
     Ok(graph.finish(metadata))
 }
 
@@ -277,12 +277,10 @@ fn by_views(
     graph.op_with("ReduceMean", &[&each], axes)
 }
 
-// FOLDED: The named outputs of an ONNX file.
-
-/// `scores` rank the classes as the model's `outputs` do.
-fn write(graph: &mut Graph, network: &NetworkSpec, scores: &OnnxValue, outputs: &OnnxValue) {
+/// Adds the named outputs of the file. `scores` rank the classes as the model's `outputs` do.
+fn name_outputs(graph: &mut Graph, network: &NetworkSpec, scores: &OnnxValue, outputs: &OnnxValue) {
     if let Some(scale) = network.target().as_number() {
-        return write_number(graph, scale, outputs);
+        return name_number_outputs(graph, scale, outputs);
     }
     if let Some(labels) = network.target().as_labels() {
         let are_present = graph.scalar_op("GreaterOrEqual", outputs, labels.threshold());
@@ -296,8 +294,8 @@ fn write(graph: &mut Graph, network: &NetworkSpec, scores: &OnnxValue, outputs: 
     graph.output("probabilities", outputs, Number::F32, &[network.classes]);
 }
 
-/// In double precision, because a number may be far larger than its deviation.
-fn write_number(graph: &mut Graph, scale: &NumberScale, outputs: &OnnxValue) {
+/// Adds the outputs of a number, in double precision, because a number may be far larger than its deviation.
+fn name_number_outputs(graph: &mut Graph, scale: &NumberScale, outputs: &OnnxValue) {
     let outputs = graph.reshape(outputs, &[-1]);
     let outputs = graph.cast(&outputs, Number::F64);
     let bounds = ["low", "high"].into_iter().zip(scale.bound_lines().into_iter().flatten());

@@ -171,8 +171,7 @@ fn sharing(
     }
 }
 
-// FOLDED: What differs between the ways to fine-tune.
-
+/// The size and the length of a tuning.
 #[derive(Clone, Copy, Debug)]
 struct Length {
     photos: u32,
@@ -182,6 +181,7 @@ struct Length {
     epochs: u64,
 }
 
+/// What differs between the ways to fine-tune.
 struct Method {
     /// The network as it is cut into layers.
     groups: fn(Pretrained) -> Pretrained,
