@@ -63,7 +63,7 @@ impl Persistence {
 
     /// The store, if the user named it.
     pub(super) fn named_folder(&self) -> Option<&str> {
-        self.folder().filter(|_| self.durability == Durability::Required)
+        if self.durability == Durability::Required { self.folder() } else { None }
     }
 
     /// Whether the default store was wanted but is unavailable.

@@ -16,7 +16,7 @@ use crate::{
 /// A target is fitted to at most this many values, from all over the training split.
 const MAX_FITTED: usize = 1 << 21;
 
-/// Still without a calibration.
+/// The target that suits the training samples, still without a calibration.
 pub(crate) fn fit_target(data: &Data) -> Target {
     let train = data.train_split();
     let step = train.count().saturating_mul(data.shape().classes).div_ceil(MAX_FITTED).max(1);
@@ -29,7 +29,7 @@ pub(crate) fn fit_target(data: &Data) -> Target {
 }
 
 impl SpecBuilder {
-    /// That of `--task`, or the one that several label columns imply.
+    /// The task that `--task` names, or the one that several label columns imply.
     pub(crate) fn typed_task(&self) -> Option<Task> {
         self.task.or(self.label_columns.as_ref().map(|_| Task::Multilabel))
     }
@@ -65,10 +65,11 @@ impl SpecBuilder {
             ("classes", self.classes.is_some()),
         ];
         let typed = self.by_flag();
-        for_classes.into_iter().try_for_each(|(setting, is_set)| {
+        for (setting, is_set) in for_classes {
             let value = typed.get(&setting.replace('_', "-")).map_or("", String::as_str);
-            require(!is_set, setting, value, Problem::ForClasses { task: name.clone() })
-        })
+            require(!is_set, setting, value, Problem::ForClasses { task: name.clone() })?;
+        }
+        Ok(())
     }
 
     /// The checked spec of these settings and the plain defaults.
@@ -101,9 +102,6 @@ impl SpecBuilder {
         let samples = shape.train;
         let fits = (least..=MAX_CLASSES).contains(&classes);
         require(fits, "classes", classes, Problem::Classes { least })?;
-        let up_to = |most: u64, setting, value: u64, problem| {
-            require((1..=most).contains(&value), setting, value, problem)
-        };
         up_to(MAX_EPOCHS, "epochs", spec.epochs, Problem::Epochs)?;
         up_to(samples.into(), "batch_size", batch_size as u64, Problem::BatchSize { samples })?;
         let is_allowed = self.is_federated() || self.epoch_steps.is_none();
@@ -118,7 +116,9 @@ impl SpecBuilder {
         let is_squeezed = form.frame().is_some_and(|frame| frame.is_squeezed());
         let fits = form.is_fine_tuning() || self.crop.is_none_or(|crops| crops != is_squeezed);
         require(fits, "crop", is_squeezed, Problem::Crop)?;
-        if let Some(side) = self.resolution.filter(|_| !form.is_fine_tuning()) {
+        if let Some(side) = self.resolution
+            && !form.is_fine_tuning()
+        {
             require(
                 form.backbone().and_then(resolution_of) == Some(side),
                 "resolution",
@@ -130,9 +130,9 @@ impl SpecBuilder {
             require(form.has_texts(), "text", names.join(","), Problem::Ignore)?;
         }
         let ignored = self.ignore.as_deref().unwrap_or_default();
-        let is_input = |column| ignored.iter().any(|name| name == Column::source(column));
-        let fits = ignored.is_empty()
-            || !form.table.is_empty() && !Column::by_source(&form.table).any(is_input);
+        let has_ignored_input = Column::by_source(&form.table)
+            .any(|column| ignored.iter().any(|name| name == Column::source(column)));
+        let fits = ignored.is_empty() || (!form.table.is_empty() && !has_ignored_input);
         require(fits, "ignore", ignored.join(","), Problem::Ignore)
     }
 
@@ -174,23 +174,31 @@ impl SpecBuilder {
             ("shift", network.shift > 0),
             ("cutout", network.cutout > 0),
         ];
-        let check = |(setting, is_set): (_, bool)| {
-            require(!(has_features && is_set), setting, "", Problem::Pixels)
-        };
-        for_pixels.into_iter().try_for_each(check)
+        for (setting, is_set) in for_pixels {
+            require(!(has_features && is_set), setting, "", Problem::Pixels)?;
+        }
+        Ok(())
+    }
+
+    /// The value of a setting as it is typed; empty if it is not given.
+    fn typed_value(&self, setting: &str) -> String {
+        self.by_flag().remove(&setting.replace('_', "-")).unwrap_or_default()
     }
 
     fn check_network(&self, spec: &Spec) -> Result<(), SpecError> {
         let Spec { network, form, .. } = spec;
-        let given = |name: &str| self.by_flag().remove(&name.replace('_', "-")).unwrap_or_default();
-        let layers = &given("layers");
+        let layers = &self.typed_value("layers");
         let fitting = network.layers.with_input(form.map());
         let input = fitting.to_string().split(',').next().unwrap_or_default().to_owned();
         let problem = Problem::Input { input, data: spec.data.clone() };
         require(network.layers == fitting, "layers", layers, problem)?;
         if let Err(error) = network.check() {
             let setting = setting_of(&error);
-            return Err(SpecError { setting, value: given(setting), problem: error.into() });
+            return Err(SpecError {
+                setting,
+                value: self.typed_value(setting),
+                problem: error.into(),
+            });
         }
         let conflicts = self.keep_brightness == Some(true) && network.contrast_normalization;
         require(!conflicts, "keep_brightness", true, Problem::Brightness)?;
@@ -281,6 +289,11 @@ pub(super) fn require(
     problem: Problem,
 ) -> Result<(), SpecError> {
     if holds { Ok(()) } else { Err(SpecError { setting, value: value.to_string(), problem }) }
+}
+
+/// Blames `setting` unless its value is from 1 to `most`.
+fn up_to(most: u64, setting: &'static str, value: u64, problem: Problem) -> Result<(), SpecError> {
+    require((1..=most).contains(&value), setting, value, problem)
 }
 
 /// The setting to blame for an invalid network.

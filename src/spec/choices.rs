@@ -118,17 +118,18 @@ impl Features {
 
     /// The setting that names this backbone.
     pub(crate) fn of(backbone: &BackboneId) -> Self {
-        let name = |network: BackboneId| {
-            if let Some(origin) = origin_of(&network) {
-                let pinned = pinned_encoders().find(|(_, id)| *id == network.weights());
-                return pinned.map_or_else(|| origin.to_string(), |(name, _)| name.to_owned());
-            }
-            let name = pretrained_of(&network).name;
-            let is_default =
-                !network.is_last_stage_only() && named_weights(name) == Some(network.weights());
-            if is_default || network.is_resnet18() { name } else { network.hash() }.to_owned()
-        };
-        backbone.networks().map(name).collect::<Vec<_>>().join("+").into()
+        backbone.networks().map(Self::name_of_network).collect::<Vec<_>>().join("+").into()
+    }
+
+    fn name_of_network(network: BackboneId) -> String {
+        if let Some(origin) = origin_of(&network) {
+            let pinned = pinned_encoders().find(|(_, id)| *id == network.weights());
+            return pinned.map_or_else(|| origin.to_string(), |(name, _)| name.to_owned());
+        }
+        let name = pretrained_of(&network).name;
+        let is_default =
+            !network.is_last_stage_only() && named_weights(name) == Some(network.weights());
+        if is_default || network.is_resnet18() { name } else { network.hash() }.to_owned()
     }
 }
 

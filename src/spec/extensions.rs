@@ -65,7 +65,7 @@ impl SampleForm {
         self.conventions.details().is_fine_tuning
     }
 
-    /// Whether such photos are squeezed into their square.
+    /// Whether the photos of a tuning are squeezed into their square.
     pub(crate) fn is_squeezed(&self) -> bool {
         self.conventions.details().squeezed
     }
@@ -156,11 +156,11 @@ impl Spec {
 
     /// Whether the heads of the `initial` model fit this run.
     pub(crate) fn has_outputs_of(&self, initial: &Self) -> bool {
-        let names = |spec: &Self| spec.form.names(spec.network.classes);
-        names(self) == names(initial) && initial.target().can_continue_with(self.target())
+        self.form.names(self.network.classes) == initial.form.names(initial.network.classes)
+            && initial.target().can_continue_with(self.target())
     }
 
-    /// Those of these classes that it does not have.
+    /// The classes among `names` that this spec does not have.
     pub(crate) fn lacking_classes(&self, names: &[String]) -> Vec<String> {
         let own = NameIndex::new(&self.form.names(self.network.classes));
         names.iter().filter(|name| own.position(name).is_none()).cloned().collect()
@@ -171,7 +171,7 @@ impl Spec {
         self.lacking_classes(&other.form.names(other.network.classes)).is_empty()
     }
 
-    /// These last steps answer the samples that it [holds out](Self::held_out).
+    /// Makes the last `steps` answer the samples that it [holds out](Self::held_out).
     pub(crate) fn end_with_validation(&mut self, steps: u16) {
         self.network.layers.set_validation_steps(steps);
     }
@@ -211,7 +211,7 @@ impl Spec {
         self.set_target(original.target().clone());
     }
 
-    /// The same spec with the conventions of its data.
+    /// This spec with the conventions of its data.
     pub(super) fn with_conventions(mut self, data: &Data) -> Self {
         // Machines with private images have to agree on a spec without comparing them.
         let measured = (self.placement != Placement::Federated).then(|| data.background());
@@ -222,7 +222,7 @@ impl Spec {
         if self.placement == Placement::Federated {
             let is_split_here = has_listed_samples(data.id());
             self.form.conventions.edit(|details| {
-                let record = details.split.take().filter(|_| is_split_here);
+                let record = if is_split_here { details.split.take() } else { None };
                 details.split = record.map(|record| record.shared_part().into());
             });
         }
@@ -255,7 +255,7 @@ impl Spec {
         self.form.frozen_weights()
     }
 
-    /// Those, or else its backbone or text encoder: the files that its model needs.
+    /// The file that its model needs: the frozen weights, or else the backbone or the text encoder.
     pub(crate) fn pretrained_weights(&self) -> Option<&BackboneId> {
         self.frozen_weights().or(self.form.backbone()).or(self.form.text_encoder())
     }
@@ -271,12 +271,12 @@ impl Spec {
         self.form.baseline()
     }
 
-    /// Whether its result may be a mean of its own model and that one.
+    /// Whether its result may be a mean of its own model and the quick one.
     pub(crate) fn is_averaged(&self) -> bool {
         self.baseline().is_some_and(|baseline| baseline.is_averaged)
     }
 
-    /// The file from which that model is fitted, if the run need not wait for it.
+    /// The file from which the quick model is fitted, if the run need not wait for it.
     pub(crate) fn late_fit_inputs(&self) -> Option<&BackboneId> {
         self.baseline().filter(|baseline| baseline.is_late).map(|baseline| &baseline.file)
     }
@@ -286,7 +286,11 @@ impl Spec {
         let has_profile =
             self.late_fit_inputs().is_some() && self.extensions().ood_detector.is_some();
         let is_validated = !self.held_out().is_empty() && self.target().needs_validation();
-        let mut spec = (has_profile || is_validated).then(|| self.clone())?;
+        if !has_profile && !is_validated {
+            return None;
+        }
+
+        let mut spec = self.clone();
         if has_profile {
             spec.edit(|extensions| extensions.ood_detector = None);
         }
@@ -329,7 +333,7 @@ impl Spec {
         let label = self.form.conventions.label.clone();
         let classes = self.form.names(self.network.classes);
         let tones = Some(self.form.conventions.tones());
-        let task = Some(self.task()).filter(|task| *task != Task::Classification);
+        let task = (self.task() != Task::Classification).then(|| self.task());
         Hints { label, classes, tones, task, split: self.split_plan(), ..Hints::default() }
             .with_details(self.extensions())
     }
@@ -341,13 +345,13 @@ impl SpecBuilder {
         let task = self.typed_task().or(hints.task);
         // The classes and columns of a model say nothing about those of another task.
         let is_same_task = task.unwrap_or_default() == hints.task.unwrap_or_default();
-        let label = hints.label.filter(|_| self.label_columns.is_none());
+        let label = if self.label_columns.is_none() { hints.label } else { None };
         let label_columns =
-            Some(hints.label_columns).filter(|_| is_same_task && self.target.is_none());
+            if is_same_task && self.target.is_none() { hints.label_columns } else { Vec::new() };
         Hints {
             task,
             classes: if is_same_task { hints.classes } else { Vec::new() },
-            label_columns: self.label_columns.clone().or(label_columns).unwrap_or_default(),
+            label_columns: self.label_columns.clone().unwrap_or(label_columns),
             label: self.target.clone().or(label),
             are_classes: self.classes.is_some(),
             labels: self.labels.or(hints.labels),

@@ -86,9 +86,9 @@ impl SampleForm {
     /// The names of `count` classes, by label; a class without a name gets its number.
     #[must_use]
     pub fn names(&self, count: usize) -> Vec<String> {
-        let number = |label: usize| label.to_string();
-        let name = |label| self.classes.get(label).cloned().unwrap_or_else(|| number(label));
-        (0..count).map(name).collect()
+        (0..count)
+            .map(|label| self.classes.get(label).cloned().unwrap_or_else(|| label.to_string()))
+            .collect()
     }
 
     /// Whether such samples fit the network's input and number of classes.
@@ -133,15 +133,15 @@ impl SampleForm {
         let frozen = self.frozen_weights();
         let baseline = self.baseline();
         let held_out = self.held_out();
-        let are_its_weights = |id: &BackboneId| {
+        let are_its_weights = frozen.is_none_or(|id| {
             is_usable(id)
                 && id.networks().count() == 1
                 && layers.pretrained() == Some(pretrained_of(id))
                 && layers.is_whole_pretrained()
                 && self.is_fine_tuning()
-        };
+        });
         frozen.is_some() == layers.tuning().freezes_weights
-            && frozen.is_none_or(are_its_weights)
+            && are_its_weights
             && baseline
                 .iter()
                 .all(|baseline| baseline.is_sound(*classes) && is_usable(&baseline.backbone))

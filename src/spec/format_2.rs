@@ -42,10 +42,14 @@ impl Spec {
     }
 }
 
+fn side_of_square(pixels: usize) -> Option<usize> {
+    let side = pixels.isqrt();
+    (side * side == pixels).then_some(side)
+}
+
 /// Guesses a sample's form from its length: a grey square, an RGB square, or else one row.
 fn guess_form(width: usize, data: &str) -> SampleForm {
-    let side = |pixels: usize| Some(pixels.isqrt()).filter(|side| side * side == pixels);
-    let (channels, height, width) = match (side(width), side(width / 3)) {
+    let (channels, height, width) = match (side_of_square(width), side_of_square(width / 3)) {
         (Some(side), _) => (1, side, side),
         (None, Some(side)) if width.is_multiple_of(3) => (3, side, side),
         _ => (1, 1, width),

@@ -14,7 +14,7 @@ use crate::{
 pub struct Run {
     /// The spec of the run.
     pub spec: Spec,
-    /// Its samples.
+    /// The samples of the run.
     pub data: Data,
     /// The initial model, if any.
     pub start: Option<Start>,
@@ -109,7 +109,7 @@ impl Run {
         }
     }
 
-    /// The same run with some settings changed, if they fit the others.
+    /// This run with some settings changed, if they fit the others.
     pub(crate) fn with(&self, changed: SpecBuilder) -> Option<Self> {
         Some(Self { spec: rebuild(&self.spec, changed, &self.data).ok()?, ..self.clone() })
     }

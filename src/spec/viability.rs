@@ -15,14 +15,16 @@ use crate::{
     spec::checkpoint,
 };
 
-/// Convolutions along a row can make sense, as for a time series. So can these, which need pixels otherwise.
+/// Settings that usually need pixels, and can make sense for rows too, as convolutions along a time series do.
 const ALSO_FOR_ROWS: [&str; 3] = ["layers", "optimizer", "keep_brightness"];
 
 impl SpecBuilder {
     /// Refuses the settings that need pixels, for a run on features.
     pub(crate) fn check_for_features(&self) -> Result<(), SpecError> {
-        let mut needing = self.needing_pixels().into_iter();
-        needing.try_for_each(|(setting, _)| require(false, setting, "", Problem::Pixels))
+        match self.needing_pixels().first() {
+            Some((setting, _)) => require(false, setting, "", Problem::Pixels),
+            None => Ok(()),
+        }
     }
 
     /// Refuses the settings for images, if the samples are something else.
@@ -31,9 +33,10 @@ impl SpecBuilder {
             return self.check_for_features();
         }
         let are_rows = data.shape().height == 1;
-        self.needing_pixels().into_iter().try_for_each(|(setting, _)| {
-            require(!are_rows || ALSO_FOR_ROWS.contains(&setting), setting, "", Problem::Rows)
-        })
+        for (setting, _) in self.needing_pixels() {
+            require(!are_rows || ALSO_FOR_ROWS.contains(&setting), setting, "", Problem::Rows)?;
+        }
+        Ok(())
     }
 }
 
@@ -76,15 +79,14 @@ impl Spec {
                 Problem::LargeBatch { bytes, limit },
             );
         }
-        let fits = |shards: &usize| {
+        let shards = (network.shards_per_layer + 1..=MAX_SHARDS).find(|shards| {
             let network = NetworkSpec { shards_per_layer: *shards, ..network.clone() };
             let split = Self { network, ..self.clone() };
             split.network.check().is_ok()
                 && split.shard_count() <= MAX_SHARDS
                 && weights(&split.network) <= MAX_WEIGHTS
                 && checkpoint::most_len(&split.network) as u64 <= limit
-        };
-        let shards = (network.shards_per_layer + 1..=MAX_SHARDS).find(fits);
+        });
         require(false, "layers", &network.layers, Problem::LargeShard { bytes, limit, shards })
     }
 }

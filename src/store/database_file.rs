@@ -9,7 +9,7 @@ type Locked<T> = Result<T, BackendError>;
 #[derive(Debug)]
 pub(super) struct DatabaseFile {
     backend: FileBackend,
-    /// The same file, for syncing.
+    /// The backend's file, for syncing.
     file: File,
 }
 

@@ -32,7 +32,7 @@ impl Guard {
         run.stores.iter().any(|store| self.is_recorded_in(&store.join(RUNS).join(&id)))
     }
 
-    /// `run` is a run's folder in a store.
+    /// Whether a run's folder in a store has this guard's marker.
     pub(crate) fn is_recorded_in(self, run: &Path) -> bool {
         run.join(self.name()).exists()
     }
@@ -50,7 +50,7 @@ impl Guard {
         {
             if is_given && !guard.file(disk).exists() {
                 write_atomic(&guard.file(disk), b"")?;
-            } else if let Some(file) = guard.recorded(disk, siblings).filter(|_| !is_given) {
+            } else if !is_given && let Some(file) = guard.recorded(disk, siblings) {
                 return Err(StoreError::Locked { flag, file });
             }
         }
@@ -63,11 +63,13 @@ impl Guard {
         let within = own.strip_prefix(disk.store()).ok()?.to_owned();
         // A state directory names the folder of a run's stores by the beginning of its id.
         let id = own.parent()?.file_name()?.to_str()?;
-        let is_of_run =
-            |folder: &&Path| siblings || id.get(..NAME).is_some_and(|name| folder.ends_with(name));
-        let others = disk.store().parent().filter(is_of_run).into_iter().flat_map(Disk::stores);
+        let mut files = vec![own.clone()];
+        if let Some(folder) = disk.store().parent()
+            && (siblings || id.get(..NAME).is_some_and(|name| folder.ends_with(name)))
+        {
+            files.extend(Disk::stores(folder).iter().map(|store| store.join(&within)));
+        }
         // A marker that cannot be examined counts as present.
-        let is_present = |file: &PathBuf| file.try_exists().unwrap_or(*file == own);
-        [own.clone()].into_iter().chain(others.map(|store| store.join(&within))).find(is_present)
+        files.into_iter().find(|file| file.try_exists().unwrap_or(*file == own))
     }
 }

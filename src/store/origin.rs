@@ -38,7 +38,7 @@ pub(crate) struct Origin {
 impl Origin {
     /// Lists a store's runs without locking it.
     pub(crate) fn all(store: &Path) -> Vec<Self> {
-        let origin = |(run, spec): (PathBuf, Spec)| {
+        let origins = specs(store).into_iter().flatten().map(|(run, spec)| {
             let flags = read_small(&run.join(FLAGS), MAX_BYTES);
             let opened = run.join("spec.json").metadata().and_then(|found| found.modified());
             Self {
@@ -48,8 +48,8 @@ impl Origin {
                 flags: flags.and_then(|flags| serde_json::from_slice(&flags).ok()),
                 opened: opened.unwrap_or(SystemTime::UNIX_EPOCH),
             }
-        };
-        specs(store).into_iter().flatten().map(origin).collect()
+        });
+        origins.collect()
     }
 
     pub(crate) fn record(disk: &Disk, flags: &[String]) -> Result<(), StoreError> {
@@ -88,8 +88,9 @@ impl Untrained {
     /// Removes a run that was abandoned at startup, so that it is not resumed. In the state
     /// directory (`is_default`), removing the last store also removes the run's folder.
     pub(crate) fn discard(self, is_default: bool) -> std::io::Result<()> {
-        let Some(folder) = self.store.parent().filter(|_| is_default) else {
-            return OwnedFiles::find(&self.run, owned_files::run_in_store).delete();
+        let folder = match self.store.parent() {
+            Some(folder) if is_default => folder,
+            _ => return OwnedFiles::find(&self.run, owned_files::run_in_store).delete(),
         };
         let _run_lock = lock_run(folder);
         OwnedFiles::find(&self.store, owned_files::store).delete()?;

@@ -16,14 +16,16 @@ pub(crate) fn path(store: &Path, spec: &Spec) -> PathBuf {
     store.join(RUNS).join(spec.run_id().to_string()).join("quick.safetensors")
 }
 
-/// Copies it from the cache, unless the store has it.
+/// Copies the quick model from the cache, unless the store has it.
 pub(crate) fn save(store: &Path, spec: &Spec) -> Result<(), StoreError> {
     let path = path(store, spec);
-    let new = baseline_file(spec).filter(|file| read(&path).as_ref() != Some(file));
-    new.map_or(Ok(()), |file| write_atomic(&path, &file))
+    match baseline_file(spec) {
+        Some(file) if read(&path).as_ref() != Some(&file) => write_atomic(&path, &file),
+        _ => Ok(()),
+    }
 }
 
-/// Makes it available to this process, if the cache lacks it.
+/// Makes the stored quick model available to this process, if the cache lacks it.
 pub(crate) fn restore(store: &Path, spec: &Spec) {
     if spec.baseline().is_some()
         && baseline_file(spec).is_none()

@@ -50,6 +50,9 @@ struct Backlog {
 }
 
 impl Backlog {
+    fn has_work(&self) -> bool {
+        self.busy || !self.tasks.is_empty()
+    }
     /// Queues a write, unless the checkpoint is already stored or queued.
     fn keep(&mut self, checkpoint: Checkpoint, bytes: Bytes) -> bool {
         let hash = checkpoint.blob.hash;
@@ -91,21 +94,22 @@ impl Queue {
     /// Waits, unless somebody needs the queue drained. Returns the number of tasks then.
     fn rest(&self, time: Duration) -> usize {
         let mut backlog = self.backlog.lock();
-        let rests =
-            |backlog: &mut Backlog| backlog.may_rest && backlog.flushing == 0 && !backlog.closed;
-        self.hurry.wait_while_for(&mut backlog, rests, time);
+        self.hurry.wait_while_for(
+            &mut backlog,
+            |backlog| backlog.may_rest && backlog.flushing == 0 && !backlog.closed,
+            time,
+        );
         backlog.tasks.len()
     }
 
     /// The next task; `None` when the queue is closed and empty.
     fn next(&self) -> Option<Task> {
-        let waits = |backlog: &mut Backlog| backlog.tasks.is_empty() && !backlog.closed;
         let mut backlog = self.backlog.lock();
         backlog.busy = false;
         if backlog.tasks.is_empty() {
             self.idle.notify_all();
         }
-        self.wakeup.wait_while(&mut backlog, waits);
+        self.wakeup.wait_while(&mut backlog, |backlog| backlog.tasks.is_empty() && !backlog.closed);
         let task = backlog.tasks.pop_front();
         backlog.busy = task.is_some();
         task
@@ -187,17 +191,15 @@ impl Writer {
 
     /// Waits until the queue has drained.
     pub(crate) fn flush(&self) {
-        let works = |backlog: &mut Backlog| backlog.busy || !backlog.tasks.is_empty();
         let mut backlog = self.queue.backlog.lock();
         backlog.flushing += 1;
         self.queue.hurry.notify_one();
-        self.queue.idle.wait_while(&mut backlog, works);
+        self.queue.idle.wait_while(&mut backlog, |backlog| backlog.has_work());
         backlog.flushing -= 1;
     }
 
     pub(crate) fn is_busy(&self) -> bool {
-        let backlog = self.queue.backlog.lock();
-        backlog.busy || !backlog.tasks.is_empty()
+        self.queue.backlog.lock().has_work()
     }
 
     pub(crate) fn is_closed(&self) -> bool {

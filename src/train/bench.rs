@@ -43,7 +43,7 @@ const MERGING: f64 = 0.4;
 /// How many times as fast a step of convolutions is with integer products, on a processor with VNNI.
 const INTEGER_GAIN: f64 = 2.8;
 
-/// The same for wide dense layers, with AVX2.
+/// How many times as fast a step of wide dense layers is with integer products, with AVX2.
 const DENSE_INTEGER_GAIN: f64 = 2.0;
 
 /// How many times as fast a step of this network is as one with floats. All other work takes equally long.
@@ -64,7 +64,7 @@ pub struct StepCost {
     pub step: f64,
     /// Seconds of its matrix products alone.
     pub products: f64,
-    /// Floating point operations of these, two for each multiply-accumulate.
+    /// Floating point operations of the products, two for each multiply-accumulate.
     pub operations: u64,
     /// Seconds to prepare a step's images and labels.
     pub input: f64,
@@ -88,7 +88,7 @@ pub struct PhaseCost {
 /// The cost of an activation batch of a shard of a layer.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct BatchCost {
-    /// Bytes.
+    /// The bytes of the batch.
     pub bytes: usize,
     /// Seconds to encode them.
     pub encode: f64,
@@ -131,17 +131,18 @@ pub fn step(
     }
     let clock = Clocked::new(workers);
     bench.steps(steps, &clock);
-    let per_step = |spent: Duration| spent.as_secs_f64() / f64::from(steps);
-    let phases = clock.spent().into_iter();
+    let phases = clock.spent().into_iter().map(|((layer, phase), spent)| PhaseCost {
+        layer,
+        phase,
+        seconds: spent.as_secs_f64() / f64::from(steps),
+    });
     Ok(StepCost {
         steps,
         step: median(whole),
         products: median(products),
         operations: 2 * baseline.macs(),
         input: median(input),
-        phases: phases
-            .map(|((layer, phase), spent)| PhaseCost { layer, phase, seconds: per_step(spent) })
-            .collect(),
+        phases: phases.collect(),
         activation_batches: activation_batches(&spec),
     })
 }
@@ -155,13 +156,13 @@ pub(crate) fn critical_path(
     const STEPS: u32 = 3;
     let mut bench = Bench::new(run, 1)?;
     bench.steps(1, &CriticalPath::new(threads));
-    let round = |_| {
+    let speed_ups = (0..rounds).map(|_| {
         let alone = timed(1, || bench.steps(STEPS, &Inline));
         let path = CriticalPath::new(threads);
         bench.steps(STEPS, &path);
         alone / path.elapsed().as_secs_f64()
-    };
-    Ok(median((0..rounds).map(round).collect()))
+    });
+    Ok(median(speed_ups.collect()))
 }
 
 /// Seconds that a run takes here, scoring included, by the median of a few of its steps.
@@ -231,7 +232,7 @@ impl Bench {
 /// ThreadTimes the activation batches, layer by layer; the time does not depend on the values.
 fn activation_batches(spec: &NetworkSpec) -> Vec<BatchCost> {
     let shards = (0..spec.depth()).map(|layer| Shard { layer, index: 0 });
-    let time = |shard| {
+    let costs = shards.map(|shard| {
         let shape = (spec.objective.passes() * spec.batch_size, spec.width(shard));
         let states = Array2::from_shape_fn(shape, |(i, j)| ((i + 7 * j) % 256) as f32);
         let logits = Array2::zeros((spec.batch_size, spec.output_logits()));
@@ -242,8 +243,8 @@ fn activation_batches(spec: &NetworkSpec) -> Vec<BatchCost> {
             encode: timed(ENCODINGS, || drop(encode(&activations, spec, shard))),
             decode: timed(ENCODINGS, || drop(decode(&bytes, spec, shard))),
         }
-    };
-    shards.map(time).collect()
+    });
+    costs.collect()
 }
 
 /// Encodings and decodings that are timed.
@@ -252,7 +253,9 @@ const ENCODINGS: u32 = 20;
 /// The mean duration of `count` calls, in seconds.
 fn timed(count: u32, mut work: impl FnMut()) -> f64 {
     let began = Instant::now();
-    (0..count).for_each(|_| work());
+    for _ in 0..count {
+        work();
+    }
     began.elapsed().as_secs_f64() / f64::from(count)
 }
 

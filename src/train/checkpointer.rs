@@ -25,7 +25,7 @@ pub(crate) struct Checkpointer {
 }
 
 impl Checkpointer {
-    /// Also returns the stored checkpoints.
+    /// Starts the writer, and also returns the stored checkpoints.
     pub(crate) fn open(disk: Disk) -> Result<(Self, Vec<(Checkpoint, Bytes)>), StoreError> {
         let stored = disk.checkpoints()?;
         let kept: BTreeSet<Hash> =
@@ -33,8 +33,7 @@ impl Checkpointer {
         let folder = disk.store().display().to_string();
         // The writer fails at most once.
         let (sender, failures) = sync_channel(1);
-        let failed = move |error| drop(sender.try_send(error));
-        let writer = Writer::start(disk, kept.clone(), failed);
+        let writer = Writer::start(disk, kept.clone(), move |error| drop(sender.try_send(error)));
         Ok((Self { writer, failures, folder, kept, pending: None }, stored))
     }
 
@@ -58,7 +57,9 @@ impl Checkpointer {
         for (checkpoint, bytes) in checkpoints {
             self.writer.keep(checkpoint, bytes);
         }
-        old.difference(&self.kept).for_each(|hash| self.writer.forget(*hash));
+        for hash in old.difference(&self.kept) {
+            self.writer.forget(*hash);
+        }
         Ok(())
     }
 

@@ -60,15 +60,18 @@ fn advice(spec: &NetworkSpec, fault: Fault) -> String {
         // The layer's gradient passes through the head.
         (Fault::Weights, Objective::Softmax) => layers.into_iter().chain(heads).collect(),
     };
-    let suspect = |(flag, value_in): Flag| {
+    let mut suspects = Vec::new();
+    for (flag, value_in) in flags {
         let value = value_in(spec);
-        Suspect { flag, value, times_default: value / value_in(&default) }
-    };
-    let mut suspects: Vec<Suspect> = flags.into_iter().map(suspect).collect();
-    suspects.retain(|suspect| suspect.value > 0.0);
+        if value > 0.0 {
+            suspects.push(Suspect { flag, value, times_default: value / value_in(&default) });
+        }
+    }
     suspects.sort_by(|one, other| other.times_default.total_cmp(&one.times_default));
-    let in_words = |Suspect { flag, value, .. }| format!("{flag} ({})", short(value));
-    let named: Vec<String> = suspects.into_iter().map(in_words).collect();
+    let named: Vec<String> = suspects
+        .into_iter()
+        .map(|Suspect { flag, value, .. }| format!("{flag} ({})", short(value)))
+        .collect();
     match named.split_last() {
         None => "its data may hold numbers out of range".to_owned(),
         Some((last, [])) => format!("lower {last}"),

@@ -12,7 +12,7 @@ const BASE_BYTES: u64 = 48 << 20;
 /// Weights and optimiser state are held for training, merging, an audit and scoring, and in the cache of blobs.
 const CHECKPOINT_COPIES: u64 = 8;
 
-/// Without peers: for training, the start of a chapter, its change, and the store.
+/// Without peers, weights and optimiser state are held for training, the start of a chapter, its change, and the store.
 const CHECKPOINT_COPIES_ALONE: u64 = 5;
 
 /// A batch is gathered, augmented and prepared, and its logits have priors and gradients.
@@ -27,7 +27,7 @@ const THREAD_BYTES: u64 = 3 << 20;
 /// A step holds its activations as floats, before pooling, and with their gradients.
 const ACTIVATION_COPIES: u64 = 64;
 
-/// Those between a transformer's groups are floats already. A group holds this many for each of its blocks.
+/// The activations between a transformer's groups are floats already. A group holds this many copies for each of its blocks.
 const TOKEN_COPIES: u64 = 15;
 
 /// A file of frozen weights, and the forms in which they are multiplied.
@@ -73,7 +73,7 @@ pub(crate) fn needed_by_node(spec: &Spec) -> u64 {
     ])
 }
 
-/// A lower bound on that, for a tuning that has no spec yet.
+/// A lower bound on a node's peak, for a tuning that has no spec yet.
 pub(super) fn least_for_tuning(network: &BackboneId) -> u64 {
     sum(&[(BASE_BYTES, 1), (network.size(), FROZEN_COPIES)])
 }

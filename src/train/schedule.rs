@@ -52,12 +52,12 @@ impl Schedule {
         let order: Order = Box::new(move |epoch| {
             let mut order = epoch_order(seed, epoch, n);
             order.retain(|sample| held_out.binary_search(sample).is_err());
-            balanced_set
-                .as_ref()
-                .map(|data| balanced(&order, data.train_split().labels()))
-                .unwrap_or(order)
+            match &balanced_set {
+                Some(data) => balanced(&order, data.train_split().labels()),
+                None => order,
+            }
         });
-        // Without them, the first step reports a fault.
+        // Without the frozen weights, the first step reports a fault.
         drop(attach_frozen(&run.spec));
         let batch_size = run.spec.network.batch_size as u32;
         let batches = Batches::new(learnt, batch_size, order)?;
@@ -85,35 +85,41 @@ impl Schedule {
 
     /// A shard before the first step.
     pub fn first_state(&self, shard: Shard) -> ShardState {
-        let given = self.start.as_ref().and_then(|start| start.state(shard));
-        let draw = || self.probe_state().unwrap_or_else(|| ShardState::init(self.network(), shard));
-        given.unwrap_or_else(|| self.random_starts.state(shard, draw))
+        if let Some(start) = &self.start
+            && let Some(state) = start.state(shard)
+        {
+            return state;
+        }
+        self.random_starts.state(shard, || {
+            self.probe_state().unwrap_or_else(|| ShardState::init(self.network(), shard))
+        })
     }
 
     /// The only shard of a run with `--probe-init`.
     fn probe_state(&self) -> Option<ShardState> {
-        let backbone =
-            self.spec.form.backbone().filter(|_| self.spec.named_settings().probe_init)?;
-        let network = Some(self.network()).filter(|network| network.can_hold_probe())?;
+        let backbone = self.spec.form.backbone()?;
+        let network = self.network();
+        if !self.spec.named_settings().probe_init || !network.can_hold_probe() {
+            return None;
+        }
         let blocks =
             Vec::from_iter(backbone.networks().flat_map(|id| pretrained_of(&id).feature_blocks()));
         let mut samples = epoch_order(network.seed, 0, self.data.shape().train);
         let fits =
             self.spec.named_settings().probe_fits.unwrap_or(1).clamp(1, LinearProbe::MAX_FITS);
         samples.truncate(fits * LinearProbe::MAX_SAMPLES);
-        let fit = |part: &[u32]| {
+        let probes = samples.chunks(samples.len().div_ceil(fits).max(1)).map(|part| {
             let labels = self.data.train_split().labels();
             let labels = part.iter().map(|sample| labels[*sample as usize]).collect();
             let features = self.data.train_batch(part, 1, Array2::default((0, 0)));
             let input = Batch::new(network, features, labels, Vec::new())
                 .with_outputs(self.outputs_of(part));
             LinearProbe::fit(input, network, &blocks, self.spec.is_balanced())
-        };
-        let parts = samples.chunks(samples.len().div_ceil(fits).max(1));
-        Some(LinearProbe::mean(parts.map(fit))?.first_state(network))
+        });
+        Some(LinearProbe::mean(probes)?.first_state(network))
     }
 
-    /// The same as a checkpoint.
+    /// The checkpoint of a shard before the first step.
     #[cfg(feature = "net")]
     pub(crate) fn first_checkpoint(&self, shard: Shard) -> bytes::Bytes {
         crate::spec::checkpoint::encode(&self.first_state(shard), &self.spec.network, shard).into()
@@ -121,10 +127,15 @@ impl Schedule {
 
     /// The network before the first step.
     pub fn first_network(&self) -> Network {
-        let given = self.start.as_ref().map(|start| Network::clone(&start.network));
-        let from_probe =
-            || Network::from_shards(self.network().clone(), vec![self.probe_state()?]).ok();
-        given.or_else(from_probe).unwrap_or_else(|| Network::init(self.spec.network.clone()))
+        if let Some(start) = &self.start {
+            return Network::clone(&start.network);
+        }
+        if let Some(state) = self.probe_state()
+            && let Ok(network) = Network::from_shards(self.network().clone(), vec![state])
+        {
+            return network;
+        }
+        Network::init(self.spec.network.clone())
     }
 
     /// The network's settings.
@@ -175,7 +186,10 @@ impl Schedule {
     fn held_out(&self, step: u64) -> Option<Vec<u32>> {
         let batch_size = self.spec.network.batch_size;
         let done = step.checked_sub(self.spec.network.learning_steps())? as usize;
-        let held_out = Some(self.spec.held_out()).filter(|held_out| !held_out.is_empty())?;
+        let held_out = self.spec.held_out();
+        if held_out.is_empty() {
+            return None;
+        }
         Some(held_out.iter().copied().cycle().skip(done * batch_size).take(batch_size).collect())
     }
 
@@ -259,17 +273,18 @@ impl Schedule {
     }
 }
 
-/// As many samples, with the classes in turn. A small class starts again when its samples run out.
+/// As many samples as `order` has, with the classes in turn. A small class starts again when its samples run out.
 fn balanced(order: &[u32], labels: &[Label]) -> Vec<u32> {
     let mut classes = BTreeMap::<Label, Vec<u32>>::new();
-    order
-        .iter()
-        .for_each(|&sample| classes.entry(labels[sample as usize]).or_default().push(sample));
-    let round = |round: usize| classes.values().map(move |class| class[round % class.len()]);
-    (0..order.len()).flat_map(round).take(order.len()).collect()
+    for &sample in order {
+        classes.entry(labels[sample as usize]).or_default().push(sample);
+    }
+    let rounds = (0..order.len())
+        .flat_map(|round| classes.values().map(move |class| class[round % class.len()]));
+    rounds.take(order.len()).collect()
 }
 
-/// Those of some training samples. They have no columns for classes.
+/// The right outputs of some training samples. They have no columns for classes.
 pub(super) fn right_outputs(spec: &Spec, data: &Data, samples: &[u32]) -> Array2<f32> {
     spec.target().encode(&data.train_split().values(samples.iter().map(|sample| *sample as usize)))
 }

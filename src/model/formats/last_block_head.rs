@@ -26,7 +26,7 @@ pub(super) struct LastBlockHead {
 }
 
 impl LastBlockHead {
-    /// It is fitted to the model's answers if the cache has the run's photos. Otherwise it is the last layer's own head,
+    /// The head is fitted to the model's answers if the cache has the run's photos. Otherwise it is the last layer's own head,
     /// if that has the `width` that `transformers` expects.
     pub(super) fn of(spec: &Spec, network: &Network, width: usize) -> Option<Self> {
         let own = network.last_layer_classifier()?;
@@ -34,14 +34,18 @@ impl LastBlockHead {
             photos.shape().train > 0
                 && photos.shape().values() == spec.network.layers.map(0).values()
         });
-        let fitted = photos.and_then(|photos| Self::fitted(network, &own, &photos, width));
-        Some(fitted.unwrap_or_else(|| Self {
-            tensors: Some(own).filter(|own| has_width(own, width)),
+        if let Some(photos) = photos
+            && let Some(fitted) = Self::fitted(network, &own, &photos, width)
+        {
+            return Some(fitted);
+        }
+        Some(Self {
+            tensors: has_width(&own, width).then_some(own),
             finding: "their head was not fitted to the model, which needs a machine that has the run's photos in its cache".to_owned(),
-        }))
+        })
     }
 
-    /// `None` if the photos cannot be read.
+    /// Fits the head to the model's answers; `None` if the photos cannot be read.
     fn fitted(network: &Network, own: &[Tensor; 2], photos: &Data, width: usize) -> Option<Self> {
         let _working = Working::new();
         let pool = Pool::new(Pool::default_threads(1));
@@ -92,7 +96,7 @@ fn cached_photos(spec: &Spec) -> Option<Data> {
     crate::cache::Cache::of_user().ok()?.open(&spec.data)
 }
 
-/// Such a build caches no data sets.
+/// A build without the network caches no data sets.
 #[cfg(not(feature = "net"))]
 fn cached_photos(_: &Spec) -> Option<Data> {
     None

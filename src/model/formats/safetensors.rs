@@ -37,7 +37,10 @@ pub(crate) fn write_safetensors(
     header.resize(header.len().next_multiple_of(LENGTH), b' ');
     file.write_all(&(header.len() as u64).to_le_bytes())?;
     file.write_all(&header)?;
-    tensors.iter().try_for_each(|tensor| write_values(file, tensor))
+    for tensor in &tensors {
+        write_values(file, tensor)?;
+    }
+    Ok(())
 }
 
 /// Writes the values of a tensor, little-endian.

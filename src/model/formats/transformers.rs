@@ -60,7 +60,10 @@ fn is_export(weights: &Path) -> bool {
 
 fn read_header(path: &Path) -> Option<Value> {
     // Opening a pipe would block.
-    let mut file = path.is_file().then(|| File::open(path))?.ok()?;
+    if !path.is_file() {
+        return None;
+    }
+    let mut file = File::open(path).ok()?;
     let mut length = [0; 8];
     file.read_exact(&mut length).ok()?;
     let mut header = Vec::new();
@@ -88,7 +91,9 @@ pub(crate) fn write_transformers(
         encoder.resize_positions(&mut tensors, spec.form.height)
     };
     if encoder.family == Family::Siglip {
-        tensors.iter_mut().for_each(|tensor| tensor.name.insert_str(0, encoder.family.prefix()));
+        for tensor in &mut tensors {
+            tensor.name.insert_str(0, encoder.family.prefix());
+        }
     }
     // `AutoModelForImageClassification` can read only the last block, and would make up a head that it does not find.
     let head = LastBlockHead::of(spec, network, encoder.classifier_inputs());
@@ -124,9 +129,10 @@ fn config(spec: &Spec, encoder: &Encoder) -> Value {
     });
     let architecture = match encoder.family {
         Family::Dinov2 => {
-            config["mlp_ratio"] = match encoder.mlp_width.is_multiple_of(encoder.width) {
-                true => json!(encoder.mlp_width / encoder.width),
-                false => json!(f64::from(encoder.mlp_width) / f64::from(encoder.width)),
+            config["mlp_ratio"] = if encoder.mlp_width.is_multiple_of(encoder.width) {
+                json!(encoder.mlp_width / encoder.width)
+            } else {
+                json!(f64::from(encoder.mlp_width) / f64::from(encoder.width))
             };
             "Dinov2Model"
         }

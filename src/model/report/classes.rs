@@ -65,7 +65,7 @@ impl ClassCounts {
         }
     }
 
-    /// With the event's epoch.
+    /// The epoch and the counts that an event reports.
     pub(crate) fn of_event(event: &Event) -> Option<(u64, Self)> {
         if let Event::Confusion { epoch, counts } = event {
             return Some((*epoch, Self::of_matrix(counts)));
@@ -112,7 +112,7 @@ pub(crate) fn class_report(
             100.0 * mean_recall
         );
         let flatters = accuracy < baseline + NEAR
-            || accuracy > mean_recall + FLATTERING && total >= MIN_TELLING * classes.len() as u64;
+            || (accuracy > mean_recall + FLATTERING && total >= MIN_TELLING * classes.len() as u64);
         let headline = format!(
             "balanced accuracy {:.1} %; a constant answer scores {:.1} %",
             100.0 * mean_recall,
@@ -132,9 +132,12 @@ pub(crate) fn class_report(
         let more = missed.len().saturating_sub(MAX_NAMED);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
         let helps = missed.iter().any(|class| RARE * class.size <= largest.size);
-        let advice = remedy.filter(|_| helps).map_or_else(String::new, |flag| {
-            format!("; {flag} finds more of them, and raises more false alarms")
-        });
+        let advice = match remedy {
+            Some(flag) if helps => {
+                format!("; {flag} finds more of them, and raises more false alarms")
+            }
+            _ => String::new(),
+        };
         let message = format!("mostly missed: {}{more}{advice}", named.join(", "));
         let is_telling = missed.iter().any(|class| class.size >= MIN_TELLING);
         notes.push(if is_telling { Note::new(message) } else { Note::detail(message) });

@@ -43,9 +43,10 @@ pub(crate) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<Stri
         .flat_map(|column| vec![Column::source(column); column.len()])
         .collect();
     let shuffled = epoch_order(0, 0, count as u32);
-    let values = match model.spec.target().is_class() {
-        true => Array2::zeros((count, 0)),
-        false => values_in(&model.spec, data, count).ok()?,
+    let values = if model.spec.target().is_class() {
+        Array2::zeros((count, 0))
+    } else {
+        values_in(&model.spec, data, count).ok()?
     };
     let accuracy = |without: Option<&str>| {
         let cells = (0..count).flat_map(|row| (0..inputs.len()).map(move |input| (row, input)));
@@ -60,11 +61,12 @@ pub(crate) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<Stri
             return found.metrics.values().next().map_or(0.0, |main| 100.0 * main);
         }
         let predicted = Answers::classes(&outputs);
-        let is_right = |&(&predicted, &label): &(&Label, &Label)| {
-            let class = &data.names()[usize::from(label)];
-            names.position(class) == Some(usize::from(predicted))
-        };
-        let correct = predicted.iter().zip(labels).filter(is_right).count();
+        let right =
+            predicted.iter().zip(labels).filter(|&(&predicted, &label): &(&Label, &Label)| {
+                let class = &data.names()[usize::from(label)];
+                names.position(class) == Some(usize::from(predicted))
+            });
+        let correct = right.count();
         100.0 * correct as f64 / count as f64
     };
     let all = accuracy(None);
@@ -91,29 +93,30 @@ fn excerpt(text: &str) -> String {
     format!("“{}{}”", escaped(&start), if start.len() < line.len() { "…" } else { "" })
 }
 
-/// One line for each mistake, with the quantised values that the model saw.
+/// A mistake with the quantised values that the model saw.
+fn mistake_in_words(data: &Data, mistake: &WrongAnswer, names: &[String]) -> String {
+    let sample = data.test_split().read([mistake.sample as usize]);
+    let mut bytes = sample.row(0);
+    let values = Column::grouped(data.table()).filter_map(|column| {
+        let cell = Column::in_words(column, bytes.split_off(..column.len())?)?;
+        Some(format!("{} {}", escaped(&column[0].name), escaped(&cell)))
+    });
+    let class = escaped(&names[usize::from(mistake.label)]);
+    let predicted = escaped(&names[usize::from(mistake.taken_for)]);
+    let texts = data.test_texts(mistake.sample as usize).into_values().map(|text| excerpt(&text));
+    let values = texts.chain(values).take(MAX_LISTED).collect::<Vec<_>>().join(", ");
+    format!("{class} taken for {predicted}, {:.0} %: {values}", 100.0 * mistake.probability)
+}
+
+/// A picture with one line for each mistake.
 pub(crate) fn svg(data: &Data, mistakes: &[WrongAnswer], names: &[String]) -> String {
-    let line = |mistake: &WrongAnswer| {
-        let sample = data.test_split().read([mistake.sample as usize]);
-        let mut bytes = sample.row(0);
-        let values = Column::grouped(data.table()).filter_map(|column| {
-            let cell = Column::in_words(column, bytes.split_off(..column.len())?)?;
-            Some(format!("{} {}", escaped(&column[0].name), escaped(&cell)))
-        });
-        let class = escaped(&names[usize::from(mistake.label)]);
-        let predicted = escaped(&names[usize::from(mistake.taken_for)]);
-        let texts =
-            data.test_texts(mistake.sample as usize).into_values().map(|text| excerpt(&text));
-        let values = texts.chain(values).take(MAX_LISTED).collect::<Vec<_>>().join(", ");
-        format!("{class} taken for {predicted}, {:.0} %: {values}", 100.0 * mistake.probability)
-    };
     let title = if mistakes.is_empty() {
         "No mistakes"
     } else {
         "The most confident mistakes (numbers are approximate)"
     };
-    let lines: Vec<String> =
-        [title.to_owned()].into_iter().chain(mistakes.iter().map(line)).collect();
+    let mut lines = vec![title.to_owned()];
+    lines.extend(mistakes.iter().map(|mistake| mistake_in_words(data, mistake, names)));
     let width = LETTER * (2 + lines.iter().map(|line| line.chars().count()).max().unwrap_or(0));
     let mut text = format!(
         "<svg xmlns='http://www.w3.org/2000/svg' width='{width}' height='{}' font-family='monospace' \

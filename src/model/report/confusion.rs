@@ -42,23 +42,24 @@ pub(crate) fn lines(results: &Results, names: &[String]) -> Vec<String> {
     let left = known.len().saturating_sub(MAX_LINES);
     let shown = known.iter().take(MAX_LINES);
     let width = shown.clone().map(|(class, _)| names[*class].chars().count()).max().unwrap_or(0);
-    let line = |&(class, share): &(usize, f64)| {
+    let mut all = Vec::new();
+    for &(class, share) in shown {
         let taken = commonest_mistake(results, class).map_or_else(String::new, |pair| {
             let share = 100.0 * f64::from(pair.count) / f64::from(results.tested(class));
             format!(", {share:.1} % taken for {}", names[usize::from(pair.taken_for)])
         });
-        let percent = |share: Option<f64>| {
+        let [precision, f1] = [results.precision(class), results.f1(class)].map(|share| {
             share.map_or("    - ".to_owned(), |share| format!("{:5.1} ", 100.0 * share))
-        };
-        let [precision, f1] = [results.precision(class), results.f1(class)].map(percent);
-        format!(
+        });
+        all.push(format!(
             "{:width$}  {:5.1} % recall, {precision}% precision, {f1}% F1{taken}",
             names[class],
             100.0 * share
-        )
-    };
-    let rest = (left > 0).then(|| format!("and {left} classes that are recognised better"));
-    let mut all: Vec<String> = shown.map(line).chain(rest).collect();
+        ));
+    }
+    if left > 0 {
+        all.push(format!("and {left} classes that are recognised better"));
+    }
     let pairs = results.most_confused(LISTED_PAIRS);
     if results.has_many_classes() && !pairs.is_empty() {
         all.push("most confused:".to_owned());

@@ -12,7 +12,7 @@ use crate::{
 /// Nearly every number is a little wrong, so the list would be as long as the test split.
 const MAX_LISTED: usize = 10_000;
 
-/// The fields are those of a [`NamedMistake`](super::mistakes::NamedMistake), where that has them.
+/// A sample with a large error. The fields are those of a [`NamedMistake`](super::mistakes::NamedMistake), where that has them.
 #[derive(Debug, Serialize)]
 pub(crate) struct NamedError {
     path: String,
@@ -29,14 +29,9 @@ impl Listed for NamedError {
     const COLUMNS: &[&str] = &["path", "label", "answer", "error", "sample"];
 
     fn cells(&self) -> Vec<String> {
-        let cell = |value: &Value| value.as_str().map_or_else(|| value.to_string(), text_cell);
-        vec![
-            text_cell(&self.path),
-            cell(&self.label),
-            cell(&self.answer),
-            self.error.to_string(),
-            self.sample.to_string(),
-        ]
+        let [label, answer] = [&self.label, &self.answer]
+            .map(|value| value.as_str().map_or_else(|| value.to_string(), text_cell));
+        vec![text_cell(&self.path), label, answer, self.error.to_string(), self.sample.to_string()]
     }
 
     fn row(&self) -> &TableRow {
@@ -50,7 +45,8 @@ pub(crate) fn largest(
     data: &Data,
     paths: &PhotoPaths,
 ) -> Vec<NamedError> {
-    let named = |(sample, error): (usize, f64)| {
+    let mut named = Vec::new();
+    for (sample, error) in measured.largest_errors().into_iter().take(MAX_LISTED) {
         let values = measured.values.row(sample);
         let outputs = measured.outputs.row(sample);
         let (label, answer) = match form.target().as_number() {
@@ -61,7 +57,7 @@ pub(crate) fn largest(
                 (json!(form.joined(&present)), json!(form.joined(&form.answer(outputs))))
             }
         };
-        NamedError {
+        named.push(NamedError {
             path: paths.of_test_sample(data, sample, &["test"]),
             label,
             answer,
@@ -69,7 +65,7 @@ pub(crate) fn largest(
             error: format!("{error:.6e}").parse().unwrap_or(error),
             sample,
             row: TableRow::of_test_sample(data, sample),
-        }
-    };
-    measured.largest_errors().into_iter().take(MAX_LISTED).map(named).collect()
+        });
+    }
+    named
 }

@@ -40,7 +40,7 @@ impl PhotoPaths {
         self.0.keys().all(|file| files.contains(file))
     }
 
-    /// That of a test sample; empty if it has none.
+    /// The path of a test sample; empty if it has none.
     pub(crate) fn of_test_sample(&self, data: &Data, sample: usize, folders: &[&str]) -> String {
         let file = data.files().get(data.train_split().count() + sample);
         file.and_then(|file| self.find(file, folders)).unwrap_or_default().to_owned()
@@ -48,11 +48,13 @@ impl PhotoPaths {
 
     /// The path of a file. Of several copies, it is the one below most of these folders.
     pub(crate) fn find(&self, file: &FileHash, folders: &[&str]) -> Option<&str> {
-        let missing = |path: &&String| {
-            let is_above = |folder: &str| Path::new(path).iter().any(|part| part == folder);
-            folders.iter().filter(|folder| !is_above(folder)).count()
-        };
-        self.0.get(file)?.iter().min_by_key(missing).map(String::as_str)
+        let best = self.0.get(file)?.iter().min_by_key(|path| {
+            folders
+                .iter()
+                .filter(|folder| !Path::new(path).iter().any(|part| part == **folder))
+                .count()
+        });
+        best.map(String::as_str)
     }
 }
 
@@ -62,7 +64,7 @@ pub(crate) struct TableRow {
     /// The file. Scripts rely on the `path` of a row being empty.
     #[serde(skip_serializing_if = "Option::is_none")]
     table: Option<String>,
-    /// From 1.
+    /// The line in that file, from 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     line: Option<usize>,
     /// The free text, by column.
@@ -88,7 +90,7 @@ pub(crate) trait Listed: Serialize {
 /// A sample whose answer is not its class.
 #[derive(Debug, Serialize)]
 pub(crate) struct NamedMistake {
-    /// Of its image; empty for arrays and tables.
+    /// The path of its image; empty for arrays and tables.
     pub(crate) path: String,
     pub(crate) label: String,
     pub(crate) answer: String,
@@ -120,7 +122,7 @@ pub(super) fn text_cell(text: &str) -> String {
     Spreadsheet::text(text).into_owned()
 }
 
-/// The entries are samples of `data`.
+/// The list as CSV. Its entries are samples of `data`.
 pub(crate) fn csv<T: Listed>(entries: &[T], data: &Data) -> Vec<u8> {
     let text_columns = Column::text_names(data.table());
     let places: &[&str] = if data.test_row(0).is_some() { &["table", "line"] } else { &[] };

@@ -32,7 +32,7 @@ impl EpochScore {
 }
 
 impl Quality {
-    /// As in `93.1 %` or `R² 0.812`.
+    /// The main figure, as in `93.1 %` or `R² 0.812`.
     pub(crate) fn main_metric(&self) -> String {
         match self {
             Self::Accuracy(share) => percent(Some(*share)),
@@ -40,12 +40,12 @@ impl Quality {
         }
     }
 
-    /// As in `93.1 % right`.
+    /// The main figure as a phrase, as in `93.1 % right`.
     pub(crate) fn in_short(&self) -> String {
         self.main_metric() + if matches!(self, Self::Accuracy(_)) { " right" } else { "" }
     }
 
-    /// As in `accuracy 93.10 %`.
+    /// The figures in more detail, as in `accuracy 93.10 %`.
     pub(crate) fn precisely(&self) -> String {
         match self {
             Self::Accuracy(share) => format!("accuracy {:.2} %", 100.0 * share),
@@ -53,7 +53,7 @@ impl Quality {
         }
     }
 
-    /// For so many test samples.
+    /// The quality on so many test samples, with the confidence interval of an accuracy.
     pub(crate) fn in_words(&self, samples: u32) -> String {
         match self {
             Self::Accuracy(share) => short_accuracy(*share, samples),
@@ -61,7 +61,7 @@ impl Quality {
         }
     }
 
-    /// The same with their number.
+    /// As [`Quality::in_words`], and names the number of test samples.
     pub(crate) fn with_samples(&self, samples: u32) -> String {
         match self {
             Self::Accuracy(share) => accuracy_in_words(*share, samples),
@@ -95,12 +95,12 @@ pub(crate) fn metric_value(metric: Metric, value: f64) -> String {
     }
 }
 
-/// The first `count` of them.
+/// The first `count` metrics, each with its name.
 pub(crate) fn metrics_in_words(metrics: &MetricValues, count: usize) -> String {
-    let named = |(metric, value): (&Metric, &f64)| {
+    let named = metrics.iter().take(count).map(|(metric, value)| {
         format!("{} {}", metric_name(*metric), metric_value(*metric, *value))
-    };
-    Vec::from_iter(metrics.iter().take(count).map(named)).join(", ")
+    });
+    Vec::from_iter(named).join(", ")
 }
 
 pub(crate) fn percent(share: Option<f64>) -> String {
@@ -115,7 +115,7 @@ fn wilson_interval(share: f64, samples: f64) -> [f64; 2] {
     [centre - radius, centre + radius].map(|bound| bound.max(0.0) / (samples + Z * Z))
 }
 
-/// It names both bounds, because they are far from symmetric near 100 %.
+/// An accuracy with its confidence interval. It names both bounds, because they are far from symmetric near 100 %.
 pub(crate) fn accuracy_in_words(share: f64, samples: u32) -> String {
     let [low, high] = wilson_interval(share, samples.into()).map(|share| 100.0 * share);
     format!(
@@ -125,7 +125,7 @@ pub(crate) fn accuracy_in_words(share: f64, samples: u32) -> String {
     )
 }
 
-/// The same without the number of samples.
+/// An accuracy with its confidence interval, without the number of samples.
 pub(crate) fn short_accuracy(share: f64, samples: u32) -> String {
     let [low, high] = wilson_interval(share, samples.into()).map(|share| 100.0 * share);
     format!("{} right (likely {low:.1} to {high:.1})", percent(Some(share)))

@@ -25,7 +25,6 @@ const MAX_LETTERS: usize = 20;
 /// If an image cannot be encoded.
 pub(crate) fn svg(
     data: &Data,
-
     mistakes: &[WrongAnswer],
     files: &[String],
     names: &[String],
@@ -48,7 +47,8 @@ pub(crate) fn svg(
         let x = at % COLUMNS * TILE;
         let y = at / COLUMNS * (TILE + 32) + 8;
         let image = STANDARD.encode(png_file(measures, images.row(at))?);
-        let name = |label: Label| escaped(names.get(usize::from(label)).map_or("", String::as_str));
+        let [label, answer] = [mistake.label, mistake.taken_for]
+            .map(|label: Label| escaped(names.get(usize::from(label)).map_or("", String::as_str)));
         let _ = write!(
             text,
             "<image x='{}' y='{y}' width='{IMAGE}' height='{IMAGE}' style='image-rendering:pixelated' \
@@ -56,9 +56,9 @@ pub(crate) fn svg(
              <text x='{centre}' y='{}'>{}</text><text x='{centre}' y='{}' fill='#a33'>taken for {}, {:.0} %</text>",
             x + (TILE - IMAGE) / 2,
             y + IMAGE + 14,
-            name(mistake.label),
+            label,
             y + IMAGE + 30,
-            name(mistake.taken_for),
+            answer,
             100.0 * mistake.probability,
             centre = x + TILE / 2,
         );

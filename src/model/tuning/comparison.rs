@@ -35,9 +35,9 @@ pub(crate) struct Comparison {
     /// The right answers of the quick and of the tuned model; only for classes.
     correct: Option<[usize; 2]>,
     is_averaged: bool,
-    /// The quick model has the rest.
+    /// The tuned model's share of the result. The quick model has the rest.
     tuned_percent: u8,
-    /// That of the tuned model.
+    /// The temperature that calibrates the tuned model.
     temperature: f32,
 }
 
@@ -69,16 +69,12 @@ impl Comparison {
         }
         let (tuned, fit) = tuned_trial(spec, top)?;
         let quick = quick_trial(spec)?;
-        let tuned_percent = match baseline.is_averaged {
-            true => weigh_tuned(spec, &tuned.calibrated(fit.hundredths))?,
-            false => {
-                100 * u8::from(tuned_wins(
-                    &quick,
-                    &tuned,
-                    fit,
-                    &photo_weights(spec, &baseline.labels),
-                ))
-            }
+        let tuned_percent = if baseline.is_averaged {
+            weigh_tuned(spec, &tuned.calibrated(fit.hundredths))?
+        } else if tuned_wins(&quick, &tuned, fit, &photo_weights(spec, &baseline.labels)) {
+            100
+        } else {
+            0
         };
         Some(Self {
             photos,
@@ -113,21 +109,20 @@ fn weigh_tuned(spec: &Spec, tuned: &Array2<f64>) -> Option<u8> {
     let quick = recorded_for_validation(spec)?.rows(&Vec::from_iter(0..labels.len() as u32));
     let weights = photo_weights(spec, labels);
     let mean_weight = weights.iter().sum::<f64>() / weights.len() as f64;
-    let evidence = |(photo, label): (usize, &Label)| Evidence {
+    let evidence = labels.iter().enumerate().map(|(photo, label)| Evidence {
         quick: quick[[photo, usize::from(*label)]].into(),
         tuned: tuned[[photo, usize::from(*label)]],
         importance: weights[photo] / mean_weight,
-    };
-    Some(tuned_percent(&Vec::from_iter(labels.iter().enumerate().map(evidence))))
+    });
+    Some(tuned_percent(&Vec::from_iter(evidence)))
 }
 
 fn photo_weights(spec: &Spec, labels: &[Label]) -> Vec<f64> {
+    if !spec.is_balanced() {
+        return vec![1.0; labels.len()];
+    }
     let sizes = label::class_sizes(labels.iter().copied());
-    let weight = |label: &Label| match spec.is_balanced() {
-        true => 1.0 / sizes[usize::from(*label)] as f64,
-        false => 1.0,
-    };
-    labels.iter().map(weight).collect()
+    labels.iter().map(|label| 1.0 / sizes[usize::from(*label)] as f64).collect()
 }
 
 /// Whether so many validation photos are too few to tell which model is better.
@@ -175,7 +170,7 @@ pub(super) fn tuned_wins(quick: &QuickTrial, tuned: &HeldOut, fit: Fit, weights:
     let may_win = weights.len() >= MANY_HELD_OUT || tuned.correct() > quick.correct;
     let is_close =
         quick.margin.is_some_and(|margin| quick.correct.saturating_sub(tuned.correct()) <= margin);
-    is_close || may_win && favours_tuned(&gains)
+    is_close || (may_win && favours_tuned(&gains))
 }
 
 /// `gains` has, for each photo, how much smaller the tuned model's error is.

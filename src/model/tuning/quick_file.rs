@@ -24,7 +24,7 @@ pub(in crate::model) const VALIDATION_PROBABILITIES: &str = "ffp2p.validation_pr
 /// The entry with its [`LateFindings`].
 pub(in crate::model) const FINDINGS: &str = "ffp2p.findings";
 
-/// How it did on the held-out photos. See [`Baseline`](crate::data::Baseline).
+/// How the quick model did on the held-out photos. See [`Baseline`](crate::data::Baseline).
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct QuickTrial {
     pub(crate) errors: Vec<u8>,
@@ -37,7 +37,7 @@ pub(crate) struct QuickTrial {
 pub(crate) struct LateFindings {
     pub(crate) run: Hash,
     pub(crate) trial: QuickTrial,
-    /// That of the tuned model.
+    /// The tuned model's detector of unfamiliar photos.
     pub(crate) ood_detector: Option<String>,
 }
 
@@ -46,40 +46,43 @@ fn entry(file: &[u8], key: &str) -> Option<String> {
     header.metadata().as_ref()?.get(key).cloned()
 }
 
+fn spec_in(file: &[u8]) -> Option<Spec> {
+    Spec::from_canonical(entry(file, "ffp2p.spec")?.as_bytes()).ok()
+}
+
 fn findings_in(file: &[u8]) -> Option<LateFindings> {
     serde_json::from_str(&entry(file, FINDINGS)?).ok()
 }
 
 /// Whether an untrusted file can be the late quick model of this run. Only fitting it again shows whether it is.
 fn is_well_formed(spec: &Spec, file: &[u8]) -> bool {
-    let check = || {
-        let baseline = spec.baseline()?;
-        let findings = findings_in(file)?;
-        let own = Spec::from_canonical(entry(file, "ffp2p.spec")?.as_bytes()).ok()?;
-        let tensors = from_safetensors(&SafeTensors::deserialize(file).ok()?).ok()?;
-        Some(
-            findings.run == spec.run_id()
-                && findings.trial.errors.len() == baseline.held_out.len()
-                && (!baseline.is_averaged
-                    || validation_in(spec, file).and(test_in(spec, file)).is_some())
-                && own.form.backbone() == Some(&baseline.backbone)
-                && own.form.names(own.network.classes) == spec.form.names(spec.network.classes)
-                && own.target().uncalibrated() == spec.target().uncalibrated()
-                && entry(file, "ffp2p.model")? == model_hash(&tensors).to_string()
-                && Network::from_tensors(own.network, &tensors).is_ok(),
-        )
+    let (Some(baseline), Some(findings)) = (spec.baseline(), findings_in(file)) else {
+        return false;
     };
-    check().unwrap_or(false)
+    let Some(own) = spec_in(file) else { return false };
+    let Ok(parsed) = SafeTensors::deserialize(file) else { return false };
+    let Ok(tensors) = from_safetensors(&parsed) else { return false };
+
+    findings.run == spec.run_id()
+        && findings.trial.errors.len() == baseline.held_out.len()
+        && (!baseline.is_averaged || validation_in(spec, file).and(test_in(spec, file)).is_some())
+        && own.form.backbone() == Some(&baseline.backbone)
+        && own.form.names(own.network.classes) == spec.form.names(spec.network.classes)
+        && own.target().uncalibrated() == spec.target().uncalibrated()
+        && entry(file, "ffp2p.model") == Some(model_hash(&tensors).to_string())
+        && Network::from_tensors(own.network, &tensors).is_ok()
 }
 
 /// Makes a file from a peer or a store the run's quick model, for this process. Returns false if it cannot be that.
 pub(crate) fn adopt_baseline(spec: &Spec, file: Bytes) -> bool {
     let Some(baseline) = spec.baseline() else { return false };
     let named = blob_of(&baseline.file).hash;
-    match baseline.is_late {
-        true if is_well_formed(spec, &file) => models::keep_for_process(spec.run_id(), file),
-        false if Hash::of(&file) == named => keep_in_memory(named, file),
-        _ => return false,
+    if baseline.is_late && is_well_formed(spec, &file) {
+        models::keep_for_process(spec.run_id(), file);
+    } else if !baseline.is_late && Hash::of(&file) == named {
+        keep_in_memory(named, file);
+    } else {
+        return false;
     }
     true
 }
@@ -92,9 +95,10 @@ pub(crate) fn computed_baseline(spec: &Spec) -> Option<Bytes> {
 /// The file of a run's quick model, if the cache has it.
 pub(crate) fn baseline_file(spec: &Spec) -> Option<Bytes> {
     let baseline = spec.baseline()?;
-    match baseline.is_late {
-        true => models::of_process(spec.run_id()).or_else(|| computed_baseline(spec)),
-        false => kept_model(blob_of(&baseline.file)),
+    if baseline.is_late {
+        models::of_process(spec.run_id()).or_else(|| computed_baseline(spec))
+    } else {
+        kept_model(blob_of(&baseline.file))
     }
 }
 
@@ -104,7 +108,7 @@ pub(crate) fn baseline_names(spec: &Spec) -> impl Iterator<Item = Hash> + use<> 
     named.into_iter().chain(spec.late_fit_inputs().map(|_| models::name(spec.run_id())))
 }
 
-/// That model's answers for the run's test photos.
+/// The quick model's answers for the run's test photos.
 pub(crate) fn baseline_answers(spec: &Spec) -> Option<Vec<Label>> {
     answers_in(spec, &baseline_file(spec)?)
 }
@@ -123,14 +127,13 @@ fn test_in(spec: &Spec, file: &[u8]) -> Option<RecordedProbabilities> {
     RecordedProbabilities::from_text(&entry(file, TEST_PROBABILITIES)?, photos, &spec.network)
 }
 
-/// That model's target, with its calibration.
+/// The quick model's target, with its calibration.
 pub(in crate::model) fn quick_target(spec: &Spec) -> Option<Target> {
-    let own = Spec::from_canonical(entry(&baseline_file(spec)?, "ffp2p.spec")?.as_bytes()).ok()?;
-    Some(own.target().clone())
-        .filter(|target| target.uncalibrated() == spec.target().uncalibrated())
+    let target = spec_in(&baseline_file(spec)?)?.target().clone();
+    (target.uncalibrated() == spec.target().uncalibrated()).then_some(target)
 }
 
-/// Those of a quick model that was trained without the held-out photos.
+/// The probabilities for the held-out photos, by a quick model that was trained without them.
 pub(super) fn recorded_for_validation(spec: &Spec) -> Option<RecordedProbabilities> {
     validation_in(spec, &baseline_file(spec)?)
 }
@@ -147,12 +150,13 @@ pub(in crate::model) fn late_findings(spec: &Spec) -> Option<LateFindings> {
 
 pub(super) fn quick_trial(spec: &Spec) -> Option<QuickTrial> {
     let baseline = spec.baseline()?;
-    Some(match baseline.is_late {
-        true => late_findings(spec)?.trial,
-        false => QuickTrial {
+    Some(if baseline.is_late {
+        late_findings(spec)?.trial
+    } else {
+        QuickTrial {
             errors: baseline.errors.clone(),
             correct: baseline.correct,
             margin: baseline.margin,
-        },
+        }
     })
 }

@@ -18,13 +18,13 @@ pub(crate) struct RecordedProbabilities {
 }
 
 impl RecordedProbabilities {
-    /// Empty, for so many photos.
+    /// An empty record for so many photos.
     pub(crate) fn new(photos: usize, classes: usize) -> Self {
         let kept = (MAX_ENTRIES / photos.max(1)).max(MIN_KEPT).min(classes);
         Self { classes, kept, entries: Vec::new() }
     }
 
-    /// A row for each photo.
+    /// Records probabilities, which have a row for each photo.
     pub(crate) fn of(probabilities: &Array2<f32>) -> Self {
         let mut recorded = Self::new(probabilities.nrows(), probabilities.ncols());
         recorded.extend(probabilities);
@@ -61,22 +61,24 @@ impl RecordedProbabilities {
         STANDARD.encode(bytes)
     }
 
-    /// The text is untrusted.
+    /// Reads and checks an untrusted text.
     pub(super) fn from_text(text: &str, photos: usize, network: &NetworkSpec) -> Option<Self> {
         let classes = network.classes;
         let bytes = STANDARD.decode(text).ok()?;
-        let entry = |&[low, high, ref probability @ ..]: &[u8; 6]| {
+        let mut found = Self::new(photos, classes);
+        for &[low, high, ref probability @ ..] in bytes.as_chunks::<6>().0 {
             let class = Label::from_le_bytes([low, high]);
             let probability = f32::from_le_bytes(*probability);
             let is_possible = match network.target().as_number() {
                 Some(_) => probability.is_finite(),
                 None => (0.0..=1.0).contains(&probability),
             };
-            (usize::from(class) < classes && is_possible).then_some((class, probability))
-        };
-        let entries = bytes.as_chunks().0.iter().map(entry).collect::<Option<_>>()?;
-        Some(Self { entries, ..Self::new(photos, classes) })
-            .filter(|found| found.entries.len() == photos * found.kept)
+            if usize::from(class) >= classes || !is_possible {
+                return None;
+            }
+            found.entries.push((class, probability));
+        }
+        (found.entries.len() == photos * found.kept).then_some(found)
     }
 }
 

@@ -44,15 +44,14 @@ pub(super) fn tuned_percent(spec: &Spec, top: &ShardState) -> Option<u8> {
 
 /// The target of a result in which the quick model counts this much.
 pub(in crate::model) fn result_target(spec: &Spec, top: &ShardState, quick_percent: u8) -> Target {
-    let of_mean = |own: Calibrated| {
-        let mean = weighted_mean(own.outputs(), &quick_outputs(spec)?, quick_percent);
-        Some(own.target.with_decision(&mean, own.held_out.truth()))
-    };
     let quick = quick_target(spec);
     let found = match quick_percent {
         0 => Calibrated::new(spec, top).map(|own| own.target),
         100 => quick.clone(),
-        _ => Calibrated::new(spec, top).and_then(of_mean),
+        _ => Calibrated::new(spec, top).and_then(|own| {
+            let mean = weighted_mean(own.outputs(), &quick_outputs(spec)?, quick_percent);
+            Some(own.target.with_decision(&mean, own.held_out.truth()))
+        }),
     };
     found.unwrap_or_else(|| spec.target().clone()).or_interval_of(quick.as_ref())
 }

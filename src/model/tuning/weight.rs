@@ -29,17 +29,17 @@ pub(super) fn tuned_percent(photos: &[Evidence]) -> u8 {
     let prior = 1.0 + PRIOR_SHARE * photos.len() as f64;
     let log_posterior = |percent: u8| {
         let weight = f64::from(percent) / 100.0;
-        let of_photo = |photo: &Evidence| {
+        let likelihoods = photos.iter().map(|photo| {
             let mean = weight * photo.tuned + (1.0 - weight) * photo.quick;
             photo.importance * libm::log(mean + LABEL_NOISE)
-        };
-        prior * libm::log(weight * (1.0 - weight)) + photos.iter().map(of_photo).sum::<f64>()
+        });
+        prior * libm::log(weight * (1.0 - weight)) + likelihoods.sum::<f64>()
     };
     let best = (1..100).max_by(|one, other| log_posterior(*one).total_cmp(&log_posterior(*other)));
     without_negligible(best.unwrap_or(0))
 }
 
-/// The same for labels and numbers, by the squared error of the outputs.
+/// The tuned model's weight for labels and numbers, by the squared error of the outputs.
 pub(super) fn least_squares_percent(
     quick: &Array2<f32>,
     tuned: &Array2<f32>,

@@ -139,7 +139,10 @@ impl BlobStore {
     pub(super) fn lose_one(&self, put: u64, which: usize) -> bool {
         let mut blobs = self.shared.blobs.lock();
         let hash = blobs.all.keys().nth(which % blobs.all.len().max(1)).copied();
-        let Some(hash) = hash.filter(|_| blobs.count >= put) else { return false };
+        let Some(hash) = hash else { return false };
+        if blobs.count < put {
+            return false;
+        }
         blobs.remove(&hash);
         blobs.all.insert(hash, table::Blob { location: Location::Lost(1), is_public: true });
         true
@@ -157,24 +160,22 @@ impl BlobStore {
         // Hold the lock, so that the extent is not reused during the read.
         let read = extent.and_then(|extent| logged(hash, self.spill.as_ref()?.read(extent)));
         drop(blobs);
-        if let Some(bytes) = read.filter(|bytes| extent.is_some_and(|extent| extent.matches(bytes)))
-        {
-            return Some(bytes);
-        }
         if let Some(extent) = extent {
+            if let Some(bytes) = read
+                && extent.matches(&bytes)
+            {
+                return Some(bytes);
+            }
             tracing::warn!(%hash, "a blob could not be read back");
             self.shared.blobs.lock().lose(hash, extent);
         }
         let folder = self.folder.as_ref();
         let saved = folder.and_then(|folder| read_blob(folder, *hash, size).ok().flatten());
-        match &saved {
-            Some(bytes) => self.put(*hash, bytes.clone(), is_public),
+        if let Some(bytes) = &saved {
+            self.put(*hash, bytes.clone(), is_public);
+        } else if let Some(events) = &self.events {
             // If the queue is full, the next read reports the loss.
-            None => {
-                if let Some(events) = &self.events {
-                    drop(events.try_send(StoreEvent::Lost(*hash)));
-                }
-            }
+            drop(events.try_send(StoreEvent::Lost(*hash)));
         }
         saved
     }

@@ -45,10 +45,9 @@ impl Retention {
     }
 
     pub(super) fn served(&mut self, hash: &Hash, to: NodeId, now: Instant) {
-        let has_room = |step| self.fetched.len() < MAX_STEPS || self.fetched.contains_key(step);
         if let Some(Checkpoint { step, .. }) = self.checkpoints.get(hash)
             && self.observers.contains(&to)
-            && has_room(step)
+            && (self.fetched.len() < MAX_STEPS || self.fetched.contains_key(step))
         {
             self.fetched.insert(*step, now);
         }
@@ -56,8 +55,10 @@ impl Retention {
 
     /// The node no longer needs this blob. Returns whether it has to stay.
     pub(super) fn retains(&mut self, hash: Hash) -> bool {
-        let is_observed = |checkpoint: &Checkpoint| self.fetched.contains_key(&checkpoint.step);
-        let stays = self.checkpoints.get(&hash).is_some_and(is_observed);
+        let stays = self
+            .checkpoints
+            .get(&hash)
+            .is_some_and(|checkpoint| self.fetched.contains_key(&checkpoint.step));
         if stays {
             self.retained.insert(hash);
         } else {

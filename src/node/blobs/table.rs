@@ -20,7 +20,7 @@ pub(super) const MEMORY_BUDGET: u64 = 96 << 20;
 const HELD_STEPS: u64 = 5;
 const MAX_BUDGET: u64 = 192 << 20;
 
-/// The budget has room for this much of a branch's batches, and grows for the rest, up to the second figure.
+/// The budget has room for this much of a branch's batches, and grows for the rest, up to [`MAX_BATCHES`].
 const USUAL_BATCHES: u64 = MEMORY_BUDGET / 2;
 const MAX_BATCHES: u64 = 256 << 20;
 
@@ -160,8 +160,7 @@ impl Shared {
         let mut blobs = self.blobs.lock();
         let mut is_logged = false;
         loop {
-            let is_idle = |blobs: &mut Blobs| blobs.fits() && !blobs.closed;
-            self.wakeup.wait_while(&mut blobs, is_idle);
+            self.wakeup.wait_while(&mut blobs, |blobs| blobs.fits() && !blobs.closed);
             if blobs.closed {
                 return;
             }
@@ -193,7 +192,7 @@ const PIECE: usize = 1 << 20;
 pub(super) struct Extent {
     at: u64,
     size: u64,
-    /// That of the whole blob, once it is written.
+    /// The CRC-32 of the whole blob, once it is written.
     checksum: u32,
 }
 

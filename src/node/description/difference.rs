@@ -22,8 +22,11 @@ impl Side<'_> {
     /// The number of classes of the data, as far as it is known.
     fn classes(&self) -> Option<usize> {
         // In a federated run, `--classes` is part of the data's form.
-        let data = self.data.filter(|_| !self.is_private())?;
-        Some(data.classes as usize).filter(|classes| *classes <= self.spec.network.classes)
+        if self.is_private() {
+            return None;
+        }
+        let classes = self.data?.classes as usize;
+        (classes <= self.spec.network.classes).then_some(classes)
     }
 
     fn is_private(&self) -> bool {
@@ -63,15 +66,14 @@ pub(crate) fn difference(theirs: Side<'_>, ours: Side<'_>) -> String {
         let own = named(&here, &setting.flag)?;
         (setting.value != own.value).then_some((setting, own))
     });
-    let is_consequence = |(other, own): &(&Setting, &Setting)| {
-        other.is_default && own.is_default
-            || other_data && other.flag == "layers" && differ_only_in_input(other, own)
-    };
-    let describe = |(other, own): (&Setting, &Setting)| {
-        format!("--{} is {} there, {} here", other.flag, other.value, own.value)
-    };
-    let mut causes: Vec<_> =
-        differing.clone().filter(|pair| !is_consequence(pair)).map(describe).collect();
+    let mut causes = Vec::new();
+    for (other, own) in differing.clone() {
+        let is_consequence = (other.is_default && own.is_default)
+            || (other_data && other.flag == "layers" && differ_only_in_input(other, own));
+        if !is_consequence {
+            causes.push(describe((other, own)));
+        }
+    }
     if other_data && theirs.is_private() == ours.is_private() {
         let same_flags = typed(&there).eq(typed(&here));
         let prefix = if same_flags { "same flags, other data" } else { "other data" };
@@ -107,6 +109,10 @@ pub(crate) fn difference(theirs: Side<'_>, ours: Side<'_>) -> String {
     text
 }
 
+fn describe((there, here): (&Setting, &Setting)) -> String {
+    format!("--{} is {} there, {} here", there.flag, there.value, here.value)
+}
+
 fn typed(flags: &[Setting]) -> impl Iterator<Item = &Setting> {
     flags.iter().filter(|flag| !flag.is_default)
 }
@@ -117,8 +123,9 @@ fn named<'a>(flags: &'a [Setting], name: &str) -> Option<&'a Setting> {
 
 /// The input's width follows from the data, so it is not a cause.
 fn differ_only_in_input(there: &Setting, here: &Setting) -> bool {
-    let hidden = |flag: &Setting| flag.value.split_once(',').map(|(_, tail)| tail.to_owned());
-    hidden(there) == hidden(here)
+    let [there, here] =
+        [there, here].map(|flag| flag.value.split_once(',').map(|(_, hidden)| hidden));
+    there == here
 }
 
 fn data_difference(theirs: Side<'_>, ours: Side<'_>) -> String {
@@ -129,13 +136,11 @@ fn data_difference(theirs: Side<'_>, ours: Side<'_>) -> String {
     let their_names = &theirs.spec.form.classes;
     let our_names = &ours.spec.form.classes;
     if same_kind && their_names != our_names {
-        let names = |spec: &Spec| listed_names(&spec.form.names(spec.network.classes));
-        let there = names(theirs.spec);
-        let here = names(ours.spec);
+        let [there, here] = [theirs.spec, ours.spec]
+            .map(|spec| listed_names(&spec.form.names(spec.network.classes)));
         return format!("the classes {there} there, {here} here");
     }
-    let form = |data: &AboutData| (data.form.clone(), data.classes);
-    if !same_kind || form(there) != form(here) {
+    if !same_kind || there.form != here.form || there.classes != here.classes {
         return format!("{} there; {} here", in_words(there), in_words(here));
     }
     let noun = noun(there);
@@ -197,9 +202,10 @@ fn join_by_flags(there: &[Setting], here: &[Setting], theirs: Side<'_>, ours: Si
                 if classes != ours.spec.network.classes {
                     with.insert(0, format!("--classes {classes}"));
                 }
-                let form = |run: Side<'_>| run.data.map(|data| data.form.clone());
+                let [their_form, our_form] =
+                    [theirs, ours].map(|run| run.data.map(|data| &data.form));
                 // Private data are known only by their form, and the class names may differ.
-                if ours.is_private() || form(theirs) != form(ours) {
+                if ours.is_private() || their_form != our_form {
                     parts.push("with data of that form".to_owned());
                 }
             }

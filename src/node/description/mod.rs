@@ -62,7 +62,7 @@ pub(crate) fn about_data(run: &Run) -> AboutData {
     AboutData { manifest, ..about_absent_data(&run.spec, samples) }
 }
 
-/// The same for a node that does not have them.
+/// The description of a run's data, by a node that does not have them.
 pub(crate) fn about_absent_data(spec: &Spec, samples: Option<(u32, u32)>) -> AboutData {
     AboutData {
         kind: kind_of(&spec.data).to_owned(),
@@ -91,10 +91,12 @@ pub(crate) fn noun(data: &AboutData) -> &'static str {
 pub(crate) fn in_words(data: &AboutData) -> String {
     let AboutData { kind, form, classes, samples, manifest: _ } = data;
     let noun = noun(data);
-    let samples = samples.map_or_else(
-        || noun.to_owned(),
-        |(train, test)| format!("{} + {} {noun}", thousands(train.into()), thousands(test.into())),
-    );
+    let samples = match *samples {
+        Some((train, test)) => {
+            format!("{} + {} {noun}", thousands(train.into()), thousands(test.into()))
+        }
+        None => noun.to_owned(),
+    };
     let classes = if *classes == 1 { "1 class".to_owned() } else { format!("{classes} classes") };
     format!("{kind}, {samples} of {form}, {classes}")
 }
@@ -133,10 +135,10 @@ pub(crate) struct Invitation {
 impl Invitation {
     /// `None` unless the host of an invitation has answered.
     pub(crate) fn of(found: &Found) -> Option<Self> {
-        let about = found
-            .about
-            .as_ref()
-            .filter(|_| is_invitation(found.run) && found.spec == INVITATION_SPEC)?;
+        if !is_invitation(found.run) || found.spec != INVITATION_SPEC {
+            return None;
+        }
+        let about = found.about.as_ref()?;
         let name = about.run.clone()?;
         let host_name = about.node.clone();
         Some(Self { id: found.run, name, host: found.peer, host_name })

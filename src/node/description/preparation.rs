@@ -98,7 +98,7 @@ pub(crate) struct Preparation {
     pub(crate) machine: Option<String>,
     pub(crate) activity: &'static str,
     pub(crate) announcer: NodeId,
-    /// Of its whole job.
+    /// The progress of its whole job.
     pub(crate) percent: u16,
     pub(crate) stage: Option<Stage>,
     pub(crate) age_seconds: Option<u64>,
@@ -115,7 +115,10 @@ impl Preparation {
         about: Option<&About>,
     ) -> Option<Self> {
         let known = ACTIVITIES.into_iter().find(|activity| activity.as_bytes() == spec);
-        is_preparation(id).then(|| Self {
+        if !is_preparation(id) {
+            return None;
+        }
+        Some(Self {
             id,
             name: about.and_then(|about| about.run.clone()),
             machine: about.map(|about| about.node.clone()),
@@ -136,7 +139,7 @@ impl Preparation {
         self.name.as_deref().unwrap_or("a new run")
     }
 
-    /// With its progress.
+    /// The announcement as a phrase, with its progress.
     pub(crate) fn in_words(&self) -> String {
         let stage = self.stage.map(|stage| format!("; now {stage}")).unwrap_or_default();
         format!("{self}, {} % of the job is done{stage}", self.percent)
@@ -169,7 +172,10 @@ impl Preparation {
 impl fmt::Display for Preparation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.label(), self.activity)?;
-        self.machine.iter().try_for_each(|machine| write!(f, " on {machine}"))
+        if let Some(machine) = &self.machine {
+            write!(f, " on {machine}")?;
+        }
+        Ok(())
     }
 }
 

@@ -22,7 +22,7 @@ pub(super) struct Effort {
     pub(super) is_shared: bool,
     /// Nodes of one host share its cores, so none of them knows its speed alone.
     pub(super) spans_hosts: bool,
-    /// Of a step, per shard.
+    /// The cost of a step, per shard.
     costs: Vec<f64>,
     steps: u64,
     /// The work done here, and the time that it took.
@@ -30,7 +30,7 @@ pub(super) struct Effort {
     busy: Duration,
     /// The run's work as last seen, and the time when it was first seen.
     latest: Progress,
-    /// The same before the first step here.
+    /// The run's work when the first step here began.
     first: Option<Progress>,
     /// The time of each activity.
     pub(super) spent: Vec<Duration>,
@@ -48,7 +48,7 @@ impl Effort {
 
     /// Notes the peer that this node waits for from now on.
     pub(super) fn awaits(&mut self, peer: Option<NodeId>, now: Duration) {
-        let next = peer.filter(|_| self.first.is_some()).map(|peer| (peer, now));
+        let next = if self.first.is_some() { peer.map(|peer| (peer, now)) } else { None };
         let Some((peer, since)) = std::mem::replace(&mut self.awaited, next) else { return };
         if self.waits.len() < MAX_MEMBERS || self.waits.contains_key(&peer) {
             *self.waits.entry(peer).or_default() += now - since;
@@ -76,7 +76,10 @@ impl Effort {
 
     /// How many times as fast the run has advanced since the first step here as it would on this node alone.
     fn speedup(&self) -> Option<f64> {
-        let first = self.first.filter(|_| self.spans_hosts)?;
+        if !self.spans_hosts {
+            return None;
+        }
+        let first = self.first?;
         let time = self.latest.at.checked_sub(first.at).filter(|time| *time >= MIN_MEASURED)?;
         let speed_together = (self.latest.work - first.work) / time.as_secs_f64();
         let speedup = speed_together * self.busy.as_secs_f64() / self.own;

@@ -53,7 +53,7 @@ pub(super) struct Reporter {
     rate: StepRate,
     /// Whether the node was reported to be ready.
     is_ready: bool,
-    /// Shown right after the ready event.
+    /// The warning that the run is open, which follows the ready event.
     warning: Option<Note>,
     has_trained: bool,
     /// The load under which each shard's last step was done here.
@@ -169,7 +169,9 @@ impl Reporter {
     }
 
     pub(super) fn scores(&mut self, events: &[Event]) {
-        events.iter().for_each(|event| self.sink.on_event(event));
+        for event in events {
+            self.sink.on_event(event);
+        }
     }
 
     pub(super) fn traffic(&mut self, traffic: Traffic, links: Vec<(NodeId, Link)>) {
@@ -183,22 +185,17 @@ impl Reporter {
     }
 
     pub(super) fn takeovers(&mut self, snapshot: &Snapshot) {
-        let why = |id| {
-            let peer = snapshot.peers.iter().find(|peer| peer.id == id)?;
-            let pauses = (peer.role == Role::Paused).then_some("paused");
-            if peer.leaving { Some("leaving") } else { pauses }
-        };
         let is_sharded = self.spec.network.shards_per_layer > 1;
         let all = self.spec.network.shards();
-        let label_of = |shard: ShardId| {
-            let shard = all.get(usize::from(shard.0));
-            shard
-                .map_or_else(String::new, |shard| shard_label(shard.layer, shard.index, is_sharded))
-        };
-        for Takeover { shards, by, from } in self.takeovers.due(why) {
+        for Takeover { shards, by, from } in self.takeovers.due(|id| reason_to_yield(snapshot, id))
+        {
+            let places = shards.iter().map(|(id, _)| match all.get(usize::from(id.0)) {
+                Some(shard) => shard_label(shard.layer, shard.index, is_sharded),
+                None => String::new(),
+            });
             self.sink.on_event(&Event::Takeover {
                 shards: shards.iter().map(|(shard, _)| shard.0).collect(),
-                places: shards.iter().map(|(shard, _)| label_of(*shard)).collect(),
+                places: places.collect(),
                 terms: shards.iter().map(|(_, term)| term.0).collect(),
                 peer: by.to_string(),
                 name: self.names.of(by),
@@ -213,13 +210,13 @@ impl Reporter {
         let pausing = snapshot.peers.iter().filter(|peer| peer.role == Role::Paused);
         let now: BTreeSet<NodeId> = pausing.map(|peer| peer.id).collect();
         let before = std::mem::replace(&mut self.paused, now);
-        let workers = snapshot.peers.iter().filter(|peer| peer.role == Role::Worker);
-        let resumed = workers.filter(|peer| before.contains(&peer.id));
-        let resumed = resumed.map(|peer| self.peer_event(peer.id, "resumed"));
-        let paused = self.paused.difference(&before).map(|peer| self.peer_event(*peer, "paused"));
-        let events: Vec<Event> = resumed.chain(paused).collect();
-        for event in &events {
-            self.sink.on_event(event);
+        for peer in &snapshot.peers {
+            if peer.role == Role::Worker && before.contains(&peer.id) {
+                self.sink.on_event(&self.peer_event(peer.id, "resumed"));
+            }
+        }
+        for peer in self.paused.difference(&before) {
+            self.sink.on_event(&self.peer_event(*peer, "paused"));
         }
     }
 
@@ -241,15 +238,16 @@ impl Reporter {
         let steps_per_second = self.rate.report(&shards);
         let all = (self.spec.network.steps * shards.len() as u64).max(1);
         let permille = (shards.iter().sum::<u64>() * 1000 / all).min(1000) as u16;
-        let owners = || snapshot.shards.iter().map(|shard| shard.owner.map(|(owner, _)| owner));
-        let id = |owner: Option<NodeId>| owner.map_or_else(String::new, |id| id.to_string());
-        let name = |owner: Option<NodeId>| owner.map_or_else(String::new, |id| self.names.of(id));
-        let names = owners().map(name).collect();
+        let owners = snapshot.shards.iter().map(|shard| match shard.owner {
+            Some((owner, _)) => (owner.to_string(), self.names.of(owner)),
+            None => (String::new(), String::new()),
+        });
+        let (owners, names) = owners.unzip();
         self.sink.on_event(&Event::Progress {
             steps_per_second,
             shards,
             peer: self.me.to_string(),
-            owners: owners().map(id).collect(),
+            owners,
             names,
             peers,
             own_steps: self.own_steps.clone(),
@@ -295,8 +293,12 @@ impl Reporter {
             let each = took / (shards * steps.clone().count()) as u32;
             // Real loads count up from 1.
             let load = u64::MAX - chapter;
-            steps.clone().for_each(|step| self.step(shard, load, step, each));
-            (0..plan.branches_of(chapter)).for_each(|_| self.chapter(shard));
+            for step in steps.clone() {
+                self.step(shard, load, step, each);
+            }
+            for _ in 0..plan.branches_of(chapter) {
+                self.chapter(shard);
+            }
         }
     }
 
@@ -394,7 +396,9 @@ impl Reporter {
             return;
         }
         // Scripts for 0.2.0 expect this event, and the nodes of one `up` may have checked nothing.
-        if let Some(own) = snapshot.peers.first().filter(|own| own.audits == Audits::default()) {
+        if let Some(own) = snapshot.peers.first()
+            && own.audits == Audits::default()
+        {
             let peer = own.id.to_string();
             self.sink.on_event(&Event::Audits { peer, checked: 0, unchecked: 0, probed: 0 });
         }
@@ -507,6 +511,12 @@ impl Reporter {
     }
 }
 
+/// Why a node that is still present gives up its work.
+fn reason_to_yield(snapshot: &Snapshot, id: NodeId) -> Reason {
+    let peer = snapshot.peers.iter().find(|peer| peer.id == id)?;
+    if peer.leaving { Some("leaving") } else { (peer.role == Role::Paused).then_some("paused") }
+}
+
 /// Whether no other node trains, now or after a pause.
 pub(super) fn is_alone(snapshot: &Snapshot) -> bool {
     !snapshot.peers.iter().skip(1).any(|peer| matches!(peer.role, Role::Worker | Role::Paused))
@@ -524,15 +534,14 @@ fn traffic_event(
     links
         .sort_by_key(|(peer, link)| (Reverse(link.bytes_in.saturating_add(link.bytes_out)), *peer));
     links.truncate(MAX_LINKS);
-    let link = |(peer, link): (NodeId, Link)| LinkTraffic {
+    let links = links.into_iter().map(|(peer, link)| LinkTraffic {
         peer: peer.to_string(),
         bytes_in: link.bytes_in,
         bytes_out: link.bytes_out,
         round_trip_ms: link.round_trip.as_micros() as f64 / 1e3,
-    };
+    });
     let Traffic { bytes_in, bytes_out, .. } = traffic;
-    let links = links.into_iter().map(link).collect();
-    Event::Traffic { peer: me.to_string(), name, bytes_in, bytes_out, links }
+    Event::Traffic { peer: me.to_string(), name, bytes_in, bytes_out, links: links.collect() }
 }
 
 #[cfg(test)]

@@ -59,10 +59,14 @@ fn alone_note(report: &Report, needs_no_invitation: bool) -> Option<Note> {
         });
     }
     let alone = "this machine trains alone for now";
-    (!needs_no_invitation).then(|| match is_offline(report) {
-        true => Note::new(format!("{alone}; {OFFLINE}"))
-            .headline(Topic::Warning, "this machine is offline, so no other can join"),
-        false => Note::detail(format!("{alone}; {INVITATION}")),
+    if needs_no_invitation {
+        return None;
+    }
+    Some(if is_offline(report) {
+        Note::new(format!("{alone}; {OFFLINE}"))
+            .headline(Topic::Warning, "this machine is offline, so no other can join")
+    } else {
+        Note::detail(format!("{alone}; {INVITATION}"))
     })
 }
 
@@ -100,17 +104,19 @@ const OPEN_WITHOUT_DATA: &str =
 
 /// The warning that a run is open to strangers; `None` if a secret or an allow list protects the run.
 pub(crate) fn warning(run: &Run, is_open: bool) -> Option<Note> {
-    is_open.then(|| {
-        let (message, included) = if manifest(run).is_some() {
-            (OPEN_WITH_DATA, ", data included")
-        } else {
-            (OPEN_WITHOUT_DATA, "")
-        };
-        Note::new(message).with_kind(NoteKind::Exposure).headline(
-            Topic::Sharing,
-            format!("with anybody on this network{included} (lock: --secret)"),
-        )
-    })
+    if !is_open {
+        return None;
+    }
+
+    let (message, included) = if manifest(run).is_some() {
+        (OPEN_WITH_DATA, ", data included")
+    } else {
+        (OPEN_WITHOUT_DATA, "")
+    };
+    Some(Note::new(message).with_kind(NoteKind::Exposure).headline(
+        Topic::Sharing,
+        format!("with anybody on this network{included} (lock: --secret)"),
+    ))
 }
 
 #[cfg(test)]

@@ -91,8 +91,7 @@ impl Takeovers {
                 self.waiting.insert(shard, waiting);
                 continue;
             }
-            let is_same = |takeover: &Takeover| takeover.by == lease.owner && takeover.from == from;
-            match due.iter_mut().find(|takeover| is_same(takeover)) {
+            match due.iter_mut().find(|other| other.by == lease.owner && other.from == from) {
                 Some(same) => same.shards.push((shard, lease.term)),
                 None => {
                     due.push(Takeover { shards: vec![(shard, lease.term)], by: lease.owner, from })

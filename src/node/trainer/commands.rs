@@ -109,7 +109,7 @@ pub(crate) enum Reply {
         step: u64,
         outcome: Result<Merged, Option<Hash>>,
     },
-    /// The checkpoints at its end; none if it failed.
+    /// The checkpoints at a whole chapter's end; none if its training failed.
     Chapter {
         chapter: u64,
         ends: Vec<BranchEnd>,

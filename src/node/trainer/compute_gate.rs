@@ -16,7 +16,7 @@ use crate::{
     system::pool::Pool,
 };
 
-/// The scores, or the audits.
+/// One kind of side work: the scores, or the audits.
 #[derive(Debug, Default)]
 struct Lane {
     /// Jobs that have asked for a turn and are not finished.
@@ -44,10 +44,9 @@ fn lane_of(activity: Activity) -> usize {
 impl Turns {
     /// The lane whose turn is next; `None` if it is the trainer's.
     fn next(&self) -> Option<usize> {
-        let may_run = |lane: &Lane| {
-            lane.jobs > 0 && (self.is_trainer_idle || lane.is_urgent && self.owed.is_zero())
-        };
-        let ready = self.lanes.iter().enumerate().filter(|(_, lane)| may_run(lane));
+        let ready = self.lanes.iter().enumerate().filter(|(_, lane)| {
+            lane.jobs > 0 && (self.is_trainer_idle || (lane.is_urgent && self.owed.is_zero()))
+        });
         ready.min_by_key(|(_, lane)| (!lane.is_urgent, lane.lead)).map(|(at, _)| at)
     }
 
@@ -70,7 +69,7 @@ pub(crate) struct ComputeGate {
     buffers: Mutex<Buffers>,
     /// Suppresses idle benchmarks while the user needs the machine.
     paused: AtomicBool,
-    /// The same during the quick model's fit, which has threads of its own.
+    /// Suppresses idle benchmarks during the quick model's fit, which has threads of its own.
     is_fitting: AtomicBool,
 }
 
@@ -103,7 +102,7 @@ impl ComputeGate {
             && turns.lanes.iter().all(|lane| lane.jobs == 0)
     }
 
-    /// Must not be held while waiting for a turn.
+    /// The scratch memory. It must not be held while waiting for a turn.
     pub(crate) fn buffers(&self) -> MutexGuard<'_, Buffers> {
         self.buffers.lock()
     }

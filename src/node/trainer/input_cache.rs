@@ -67,12 +67,13 @@ impl InputCache {
         reads: StepInputs<'_>,
     ) -> Result<&Batch, UnreadableError> {
         let table_bytes = reads.feedback.map(|(bytes, _)| bytes);
-        let is_current = |cached: &CachedImages| {
-            cached.step == step
-                && cached.table_bytes.as_ref().map(address) == table_bytes.map(address)
-        };
         let images = match self.images.take() {
-            Some(cached) if is_current(&cached) => cached,
+            Some(cached)
+                if cached.step == step
+                    && cached.table_bytes.as_ref().map(address) == table_bytes.map(address) =>
+            {
+                cached
+            }
             stale => {
                 let buffer = stale.map(|cached| cached.input.pixels).unwrap_or_default();
                 let table = match reads.feedback {
@@ -92,12 +93,10 @@ impl InputCache {
         bytes: &Bytes,
         step: u64,
     ) -> Result<&FeedbackTable, UnreadableError> {
-        let is_current =
-            |cached: &CachedTable| cached.table.step() == step && cached.bytes == *bytes;
-        let current = self.table.take().filter(is_current);
-        let cached = match current {
-            Some(cached) => cached,
-            None => {
+        let cached = match self.table.take() {
+            Some(cached) if cached.table.step() == step && cached.bytes == *bytes => cached,
+            stale => {
+                drop(stale);
                 let table =
                     checkpoint::decode_table(bytes, schedule.network(), schedule.samples(), step)?;
                 CachedTable { bytes: bytes.clone(), table }
@@ -113,11 +112,9 @@ impl InputCache {
         shard: Shard,
         reads: StepInputs<'_>,
     ) -> Result<&Activations, UnreadableError> {
-        let is_current = |cached: &CachedBatches| {
-            cached.batches.iter().map(address).eq(reads.inputs.iter().map(address))
-        };
+        let addresses = reads.inputs.iter().map(address);
         let batches = match self.batches.take() {
-            Some(cached) if is_current(&cached) => cached,
+            Some(cached) if cached.batches.iter().map(address).eq(addresses) => cached,
             stale => {
                 let below = Shard { layer: shard.layer - 1, index: 0 };
                 let buffer = stale.map(|cached| cached.activations);

@@ -70,9 +70,10 @@ impl Loaded {
             (State::Shard(state), Some(start)) => {
                 let step = state.step;
                 // From here on the shard needs only its weights, so the change can have its moments.
-                let weights = match is_last_use(plan) {
-                    true => ShardState::from_parts([], Vec::new(), step),
-                    false => ShardState { step, ..state.copy_weights() },
+                let weights = if is_last_use(plan) {
+                    ShardState::from_parts([], Vec::new(), step)
+                } else {
+                    ShardState { step, ..state.copy_weights() }
                 };
                 let end = std::mem::replace(&mut **state, weights);
                 let change = Change::between(spec, shard, start, end);

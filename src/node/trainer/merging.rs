@@ -24,7 +24,7 @@ pub(super) enum MergeError<'a> {
 pub(super) struct Parts<'a> {
     /// Steps done at the earlier checkpoint.
     pub(super) from: u64,
-    /// That checkpoint; `None` for the initial state.
+    /// The earlier checkpoint; `None` for the initial state.
     pub(super) start: Option<&'a Bytes>,
     /// One chapter's branch changes, or the means of several chapters.
     pub(super) changes: &'a [Bytes],
@@ -39,9 +39,10 @@ pub(super) fn merge<'a>(
     step: u64,
     parts: Parts<'a>,
 ) -> Result<Merged, MergeError<'a>> {
-    let cell = |chapter: u64| {
-        let steps = plan.chapter_start(chapter)..plan.chapter_start(chapter + 1);
-        Cell { spec: schedule.network(), shard, steps }
+    let cell = |chapter| Cell {
+        spec: schedule.network(),
+        shard,
+        steps: plan.chapter_start(chapter)..plan.chapter_start(chapter + 1),
     };
     let last = plan.chapter_ending(step);
     let mut means = parts.changes.to_vec();

@@ -34,9 +34,9 @@ const QUEUE: usize = 8 * MAX_SHARDS;
 /// The trainer thread, and the queue to it.
 #[derive(Debug)]
 pub(super) struct Trainer {
-    /// `None` after closing.
+    /// The queue to the thread; `None` after closing.
     commands: Option<SyncSender<Command>>,
-    /// A panic drops the sender without a message.
+    /// Tells that the thread has ended. A panic drops the sender without a message.
     ended: Option<oneshot::Receiver<()>>,
     gate: Arc<ComputeGate>,
 }
@@ -59,7 +59,10 @@ impl Trainer {
             context.adopt_thread();
             let gate = &shared;
             gate.pool().inside(move || {
-                let Some(schedule) = schedule else { return queue.iter().for_each(drop) };
+                let Some(schedule) = schedule else {
+                    while queue.recv().is_ok() {}
+                    return;
+                };
                 let mut worker = Worker::new(schedule, gate);
                 if worker.prepare(&answers, by_chapter) {
                     worker.run(queue, &answers);
@@ -88,11 +91,11 @@ impl Trainer {
     }
 
     pub(super) fn command(&self, command: Command) -> Result<(), NodeError> {
-        match self.commands.as_ref().map(|commands| commands.try_send(command)) {
-            Some(Ok(())) => Ok(()),
-            Some(Err(TrySendError::Full(_))) => Err(NodeError::Panicked("queue to the trainer")),
-            Some(Err(TrySendError::Disconnected(_))) | None => Err(NodeError::Stopped("trainer")),
-        }
+        let Some(commands) = &self.commands else { return Err(NodeError::Stopped("trainer")) };
+        commands.try_send(command).map_err(|error| match error {
+            TrySendError::Full(_) => NodeError::Panicked("queue to the trainer"),
+            TrySendError::Disconnected(_) => NodeError::Stopped("trainer"),
+        })
     }
 
     /// Ends the thread after its current command. The reply channel must be closed first.

@@ -29,7 +29,8 @@ const DROP_SECONDS: f64 = 1.0;
 const IDLE: Duration = Duration::from_secs(10);
 const MAX_IDLE: Duration = Duration::from_secs(80);
 
-/// The same before the first step. A starting node is busy, so its first benchmark may be too low to get it any work.
+/// Idle time before a benchmark, until the first step. A starting node is busy, so its first benchmark may be too low to
+/// get it any work.
 const STARTUP_IDLE: Duration = Duration::from_secs(1);
 
 /// Rounds of a benchmark.
@@ -75,10 +76,10 @@ impl Speed {
         self.longest_step = self.longest_step.max(seconds);
     }
 
-    /// Only training puts a benchmark off. A machine without work still rebuilds replicas.
+    /// The time until the next benchmark. Only training puts a benchmark off. A machine without work still rebuilds replicas.
     pub(super) fn until_benchmark(&mut self, now: Instant) -> Duration {
         let due = self.next_benchmark.unwrap_or_else(|| now + self.idle_timeout());
-        self.next_benchmark = Some(due).filter(|due| *due > now);
+        self.next_benchmark = (due > now).then_some(due);
         due.saturating_duration_since(now)
     }
 
@@ -120,22 +121,19 @@ impl Speed {
         let spec = &shortened(spec, shard);
         let mut state = ShardState::init(spec, shard);
         let step = synthetic_step(spec, shard);
-        let mut train = || step(&mut state, buffers, workers);
         // Warm up: the first use of memory is slow.
-        train();
-        let mut round = || {
-            let begin = Instant::now();
+        step(&mut state, buffers, workers);
+
+        let begin = Instant::now();
+        let mut rounds = Vec::new();
+        while rounds.is_empty() || (rounds.len() < ROUNDS && begin.elapsed() <= LONG_BENCHMARK) {
+            let round = Instant::now();
             let mut work = 0;
-            while begin.elapsed() < ROUND {
-                train();
+            while round.elapsed() < ROUND {
+                step(&mut state, buffers, workers);
                 work += spec.step_macs(shard);
             }
-            work as f64 / begin.elapsed().as_secs_f64()
-        };
-        let begin = Instant::now();
-        let mut rounds = vec![round()];
-        while rounds.len() < ROUNDS && begin.elapsed() <= LONG_BENCHMARK {
-            rounds.push(round());
+            rounds.push(work as f64 / round.elapsed().as_secs_f64());
         }
         self.benchmarked(&rounds)
     }
@@ -177,12 +175,13 @@ fn shortened(spec: &NetworkSpec, shard: Shard) -> NetworkSpec {
     NetworkSpec { batch_size, ..spec.clone() }
 }
 
+fn numbers(rows: usize, width: usize) -> Array2<f32> {
+    Array2::from_shape_fn((rows, width), |(i, j)| ((i + 7 * j) % 3) as f32)
+}
+
 type Step = Box<dyn Fn(&mut ShardState, &mut Buffers, &dyn Workers)>;
 
 fn synthetic_step(spec: &NetworkSpec, shard: Shard) -> Step {
-    let numbers = |rows, width| {
-        Array2::from_shape_fn((rows, width), |(i, j): (usize, usize)| ((i + 7 * j) % 3) as f32)
-    };
     let spec = spec.clone();
     let batch = spec.batch_size;
     let labels = vec![0; batch];

@@ -24,7 +24,7 @@ impl ChapterTrainer {
         Some(Self { sequential: Sequential::new(run.spec, schedule), state: Vec::new() })
     }
 
-    /// `None` if a start is unreadable, or the training diverges.
+    /// Trains a chapter, and returns its checkpoints; `None` if a start is unreadable, or the training diverges.
     pub(super) fn train(
         &mut self,
         schedule: &Schedule,
@@ -47,12 +47,12 @@ impl ChapterTrainer {
         let mut began = Instant::now();
         let mut time_step = |done: &[u64]| {
             // The first step of a branch would count the copying of the weights, which no other peer's speed does.
-            let timed = done
-                .iter()
-                .zip(&before)
-                .map(|(done, before)| done > before && !plan.ends_branch(*before));
-            let work: u64 =
-                timed.zip(&macs).map(|(is_timed, macs)| u64::from(is_timed) * macs).sum();
+            let mut work = 0;
+            for ((done, before), macs) in done.iter().zip(&before).zip(&macs) {
+                if done > before && !plan.ends_branch(*before) {
+                    work += macs;
+                }
+            }
             if work > 0 {
                 speed.trained(work, began);
             }

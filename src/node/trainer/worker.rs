@@ -40,7 +40,7 @@ const FIRST_TASK_WAIT: Duration = Duration::from_secs(10);
 struct StepResult {
     /// The shard's outputs; the feedback shard has none.
     outputs: Option<Activations>,
-    /// Only at the end of a branch.
+    /// The checkpoint or change, if the step ends a branch.
     checkpoint: Option<BranchEnd>,
 }
 
@@ -50,6 +50,12 @@ struct Step {
     shard: ShardId,
     load: u64,
     step: u64,
+}
+
+impl Step {
+    fn refused(self, bad: Option<Hash>) -> Reply {
+        Reply::Refused { shard: self.shard, load: self.load, step: self.step, bad }
+    }
 }
 
 enum StepError {
@@ -111,7 +117,10 @@ impl<'a> Worker<'a> {
         let mut replies = Vec::new();
         let mut has_stepped = false;
         loop {
-            let next = waiting.pop_front().map_or_else(|| self.receive(&queue), Ok);
+            let next = match waiting.pop_front() {
+                Some(command) => Ok(command),
+                None => self.receive(&queue),
+            };
             let gate = self.gate;
             let (answer, speed) = match next {
                 Ok(command) => (gate.train(|| self.answer(command)), self.speed.report()),
@@ -196,7 +205,9 @@ impl<'a> Worker<'a> {
             Command::Chapter { chapter, starts } => {
                 let begin = Instant::now();
                 let Self { whole, schedule, speed, gate, .. } = self;
-                *whole = whole.take().or_else(|| ChapterTrainer::new(schedule));
+                if whole.is_none() {
+                    *whole = ChapterTrainer::new(schedule);
+                }
                 let ends = whole
                     .as_mut()
                     .and_then(|whole| whole.train(schedule, chapter, &starts, speed, gate.pool()));
@@ -277,23 +288,23 @@ impl<'a> Worker<'a> {
 
     fn train(&mut self, at: Step, reads: StepInputs<'_>, emit: bool, checkpoint: bool) -> Reply {
         let Step { shard: id, load, step } = at;
-        let refused = |bad| Reply::Refused { shard: id, load, step, bad };
-        let can = |plan: &RunPlan, done| plan.can_train(id, done, step);
-        let Some(mut loaded) = self.take(at, can) else { return refused(None) };
+        let Some(mut loaded) = self.take(at, |plan, done| plan.can_train(id, done, step)) else {
+            return at.refused(None);
+        };
         let shard = self.by_id[usize::from(id.0)];
         let begin = Instant::now();
         let done = match self.step(shard, &mut loaded, step, reads, checkpoint) {
             Ok(StepResult { outputs, checkpoint }) => {
                 self.gate.set_activity(Activity::Encoding);
-                let batch = outputs.and_then(|outputs| {
-                    let batch = emit.then(|| self.batch(at, &outputs));
+                let mut batch = None;
+                if let Some(outputs) = outputs {
+                    batch = emit.then(|| self.batch(at, &outputs));
                     self.gate.buffers().give(outputs.states);
-                    batch
-                });
+                }
                 Reply::Trained { shard: id, load, step, batch, checkpoint, took: begin.elapsed() }
             }
-            Err(StepError::Unreadable(error)) => refused(self.bad(&error, shard, reads)),
-            Err(StepError::Fault(fault)) => self.diverged(shard, step, fault, refused(None)),
+            Err(StepError::Unreadable(error)) => at.refused(self.bad(&error, shard, reads)),
+            Err(StepError::Fault(fault)) => self.diverged(shard, step, fault, at.refused(None)),
         };
         if !(checkpoint && is_last_use(&self.plan)) {
             self.shards.insert(id, loaded);
@@ -340,14 +351,15 @@ impl<'a> Worker<'a> {
                 None
             }
         };
+        if !checkpoint {
+            return Ok(StepResult { outputs, checkpoint: None });
+        }
+
         let spec = self.schedule.network();
         let chapter = self.plan.chapter_of(step);
         let steps = self.plan.chapter_start(chapter)..self.plan.chapter_start(chapter + 1);
-        let checkpoint = checkpoint.then(|| {
-            self.gate.set_activity(Activity::Merging);
-            loaded.finish(spec, shard, &self.plan, steps)
-        });
-        Ok(StepResult { outputs, checkpoint })
+        self.gate.set_activity(Activity::Merging);
+        Ok(StepResult { outputs, checkpoint: Some(loaded.finish(spec, shard, &self.plan, steps)) })
     }
 
     fn train_shard(
@@ -419,13 +431,14 @@ impl<'a> Worker<'a> {
     /// Recomputes a step's outputs with the weights at the end of its chapter.
     fn refresh(&mut self, at: Step, reads: StepInputs<'_>) -> Reply {
         let Step { shard: id, load, step } = at;
-        let refused = |bad| Reply::Refused { shard: id, load, step, bad };
-        let can = |plan: &RunPlan, done| plan.can_refresh(id, done, step);
-        let Some(mut loaded) = self.take(at, can) else { return refused(None) };
+
+        let Some(mut loaded) = self.take(at, |plan, done| plan.can_refresh(id, done, step)) else {
+            return at.refused(None);
+        };
         let shard = self.by_id[usize::from(id.0)];
         let done = match self.forward(shard, &mut loaded.state, step, reads) {
             Ok(Some(outputs)) => match outputs.fault().or(self.schedule.fault()) {
-                Some(fault) => self.diverged(shard, step, fault, refused(None)),
+                Some(fault) => self.diverged(shard, step, fault, at.refused(None)),
                 None => {
                     let batch = self.batch(at, &outputs);
                     self.gate.buffers().give(outputs.states);
@@ -433,8 +446,8 @@ impl<'a> Worker<'a> {
                 }
             },
             // Nothing reads the feedback shard's outputs.
-            Ok(None) => refused(None),
-            Err(error) => refused(self.bad(&error, shard, reads)),
+            Ok(None) => at.refused(None),
+            Err(error) => at.refused(self.bad(&error, shard, reads)),
         };
         self.shards.insert(id, loaded);
         done

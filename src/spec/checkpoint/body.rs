@@ -80,18 +80,11 @@ impl<'a> Body<'a> {
     ) {
         bytes.reserve_exact(self.len());
         for (parameter, declared) in parameters.zip(self.spec.parameters(self.shard)) {
-            let mut put = |numbers: &[f32], RowFormat { rows, columns, encoding, kind, .. }| {
-                let zeros = vec![0.0; columns];
-                for row in 0..rows {
-                    let row = numbers.get(row * columns..(row + 1) * columns).unwrap_or(&zeros);
-                    encoding.put_row(row, kind, bytes);
-                }
-            };
             let Parameter { value, first, second } = parameter;
             let value = value.as_standard_layout();
-            put(value.as_slice().unwrap_or_default(), self.values(&declared));
+            put_matrix(value.as_slice().unwrap_or_default(), self.values(&declared), bytes);
             for (format, moments) in self.moments(&declared).into_iter().zip([first, second]) {
-                put(moments, format);
+                put_matrix(moments, format, bytes);
             }
         }
         Delta::F32.put_row(statistics, RowKind::Signed, bytes);
@@ -114,6 +107,16 @@ impl<'a> Body<'a> {
 
     pub(super) fn open(self, bytes: &'a [u8], start: usize) -> Result<Reader<'a>, CheckpointError> {
         Ok(Reader { rest: self.checked(bytes, start)?, body: self })
+    }
+}
+
+/// Appends a matrix. Missing rows are written as zeros.
+fn put_matrix(numbers: &[f32], format: RowFormat, bytes: &mut Vec<u8>) {
+    let RowFormat { rows, columns, encoding, kind, .. } = format;
+    let zeros = vec![0.0; columns];
+    for row in 0..rows {
+        let row = numbers.get(row * columns..(row + 1) * columns).unwrap_or(&zeros);
+        encoding.put_row(row, kind, bytes);
     }
 }
 

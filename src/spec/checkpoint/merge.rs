@@ -44,22 +44,21 @@ fn next_row<'a>(
 
 impl Cell<'_> {
     /// The mean of two or more changes, each with the step at which its branch ends.
-    pub(crate) fn mean<'b>(&self, changes: &[(&'b [u8], u64)]) -> Result<Vec<u8>, MergeError> {
+    pub(crate) fn mean(&self, changes: &[(&[u8], u64)]) -> Result<Vec<u8>, MergeError> {
         let Self { spec, shard, .. } = self.clone();
         let end = self.steps.end;
-        let open = |(at, (bytes, step)): (usize, &(&'b [u8], u64))| {
-            change_body(bytes, spec, shard, *step, end)
-                .map_err(|error| MergeError::Change(at, error))
-        };
-        let mut bodies: Vec<&[u8]> =
-            changes.iter().enumerate().map(open).collect::<Result<_, _>>()?;
+        let mut bodies = Vec::new();
+        for (at, (bytes, step)) in changes.iter().enumerate() {
+            let body = change_body(bytes, spec, shard, *step, end);
+            bodies.push(body.map_err(|error| MergeError::Change(at, error))?);
+        }
         // In the mean, a negative variance could no longer be traced to its branch.
         let statistics = spec.statistics(shard);
-        let is_negative = |body: &&[u8]| {
+        let negative = bodies.iter().position(|body| {
             let (words, _) = body[body.len() - 4 * statistics..].as_chunks();
             spec.variances(shard).any(|at| f32::from_le_bytes(words[at]) < 0.0)
-        };
-        if let Some(at) = bodies.iter().position(is_negative) {
+        });
+        if let Some(at) = negative {
             return Err(MergeError::Change(at, CheckpointError::Number));
         }
         let layout = Body::of_change(spec, shard, end);
@@ -99,10 +98,10 @@ impl Cell<'_> {
             let start = decode(start, spec, shard, first).map_err(MergeError::Start)?;
             let mean = decode_change(mean, spec, shard, end, end).map_err(bad_mean)?;
             let state = mean.applied(spec, &start, first..end, branches);
-            return state.fault().map_or_else(
-                || Ok(encode(&state, spec, shard)),
-                |fault| Err(MergeError::Fault(fault)),
-            );
+            return match state.fault() {
+                Some(fault) => Err(MergeError::Fault(fault)),
+                None => Ok(encode(&state, spec, shard)),
+            };
         }
         let before = Body::of_checkpoint(spec, shard, first);
         let after = Body::of_checkpoint(spec, shard, end);

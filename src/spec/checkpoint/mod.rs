@@ -95,14 +95,14 @@ pub(crate) fn checkpoints_len(spec: &NetworkSpec) -> u64 {
 
 /// An upper bound on the length of a run's checkpoints, changes, tables and activation batches.
 pub(crate) fn most_len(spec: &NetworkSpec) -> usize {
-    let lengths = |shard| {
-        // Later checkpoints have no more moments than the first one.
+    // Later checkpoints have no more moments than the first one.
+    let lengths = spec.shards().into_iter().flat_map(|shard| {
         [encoded_len(spec, shard, 0), change_len(spec, shard), ff::encoded_len(spec, shard)]
-    };
+    });
     // An epoch may end with less than a batch of unused samples.
     let samples = (spec.steps_per_epoch as usize + 1).saturating_mul(spec.batch_size);
     let table = spec.feedback_shard().map_or(0, |_| HEADER_LIMIT + samples);
-    spec.shards().into_iter().flat_map(lengths).fold(table, usize::max)
+    lengths.fold(table, usize::max)
 }
 
 /// Encodes a state, which must belong to this shard and spec.

@@ -30,12 +30,12 @@ fn known_network(backbone: &BackboneId) -> Option<Pretrained> {
 
 /// Whether an untrusted id is well formed, and names a known network at a side that it can read.
 pub(crate) fn is_usable(backbone: &BackboneId) -> bool {
-    let is_known = |network: BackboneId| {
-        known_network(&network).is_some_and(|pretrained| {
-            network.side().is_none_or(|side| pretrained.sides().contains(&side))
+    backbone.is_sound()
+        && backbone.networks().all(|network| {
+            known_network(&network).is_some_and(|pretrained| {
+                network.side().is_none_or(|side| pretrained.sides().contains(&side))
+            })
         })
-    };
-    backbone.is_sound() && backbone.networks().all(is_known)
 }
 
 /// The id of a file, as weights for this network.
@@ -67,13 +67,13 @@ pub(crate) fn second_side(pretrained: Pretrained, first_side: usize) -> usize {
 
 /// The side of its second network, or of a transformer that is alone.
 pub(crate) fn resolution_of(backbone: &BackboneId) -> Option<usize> {
-    backbone.networks().nth(1).map_or_else(
-        || pretrained_of(backbone).encoder().and(backbone.side()),
-        |second| second.side(),
-    )
+    match backbone.networks().nth(1) {
+        Some(second) => second.side(),
+        None => pretrained_of(backbone).encoder().and(backbone.side()),
+    }
 }
 
-/// The same, if it takes `--resolution` to get it.
+/// A backbone's [resolution](resolution_of), if it takes `--resolution` to get it.
 pub(super) fn unusual_resolution(backbone: &BackboneId) -> Option<usize> {
     let side = resolution_of(backbone)?;
     let last = pretrained_of(&backbone.networks().last()?);
@@ -102,11 +102,15 @@ pub(crate) fn has_imported_encoder(id: &BackboneId) -> bool {
 
 /// The number of features that a backbone gives for a photo.
 pub(crate) fn feature_count(backbone: &BackboneId) -> usize {
-    let count = |network: BackboneId| match network.is_last_stage_only() {
-        true => pretrained_of(&network).last_stage_features(),
-        false => pretrained_of(&network).features(),
-    };
-    backbone.networks().map(count).sum()
+    let counts = backbone.networks().map(|network| {
+        let pretrained = pretrained_of(&network);
+        if network.is_last_stage_only() {
+            pretrained.last_stage_features()
+        } else {
+            pretrained.features()
+        }
+    });
+    counts.sum()
 }
 
 /// The bytes of the features of one photo or text.
@@ -122,13 +126,16 @@ pub(crate) fn is_usable_extractor(id: &BackboneId) -> bool {
 
 /// The default weights of the network that `text` names, or of two with a `+` between them.
 pub(crate) fn named_weights(text: &str) -> Option<BackboneId> {
-    let named = |name| match pinned_encoders().find(|(repository, _)| *repository == name) {
+    match text.split_once('+') {
+        Some((first, second)) => Some(default_weights(first)?.beside(default_weights(second)?)),
+        None => default_weights(text),
+    }
+}
+
+fn default_weights(name: &str) -> Option<BackboneId> {
+    match pinned_encoders().find(|(repository, _)| *repository == name) {
         Some((_, id)) => Some(id),
         None => published_weights(Pretrained::named(name)?).next(),
-    };
-    match text.split_once('+') {
-        Some((first, second)) => Some(named(first)?.beside(named(second)?)),
-        None => named(text),
     }
 }
 

@@ -89,7 +89,7 @@ macro_rules! builder {
 
             /// These settings, without those that `other` has.
             pub(super) fn except(self, other: &Self) -> Self {
-                Self { $($($name: self.$name.filter(|_| other.$name.is_none()),)*)* ..self }
+                Self { $($($name: if other.$name.is_none() { self.$name } else { None },)*)* ..self }
             }
 
             /// For each setting, the value that `fill` gives it when it alone is left out.
@@ -140,10 +140,10 @@ macro_rules! builder {
                 let all = Self {
                     $($($($name: Some(*$spec_field),)? $($name: Some($network_field),)?)*)*
                     recipe: None,
-                    defaults: spec.quick_backbone().filter(|id| id.is_jpeg()).map(|_| spec::DefaultsVersion::V08),
+                    defaults: spec.quick_backbone().is_some_and(|id| id.is_jpeg()).then_some(spec::DefaultsVersion::V08),
                     tuned: network.layers.pretrained().filter(|pretrained| pretrained.described().is_some()),
                     target: None,
-                    task: Some(spec.task()).filter(|task| *task != spec::Task::Classification),
+                    task: (spec.task() != spec::Task::Classification).then(|| spec.task()),
                     label_columns: None,
                     ignore: None,
                     text: spec.form.has_texts().then(|| Column::text_names(&spec.form.table)),
@@ -179,7 +179,7 @@ macro_rules! builder {
         /// The settings that a run inherits when it starts from the model of `spec`.
         pub(crate) fn shape_of(spec: &Spec) -> SpecBuilder {
             let all = SpecBuilder::of(spec);
-            SpecBuilder { $($($($name: all.$name.filter(|_| $inherited),)?)*)* tuned: all.tuned, ..Spec::builder() }
+            SpecBuilder { $($($($name: if $inherited { all.$name } else { None },)?)*)* tuned: all.tuned, ..Spec::builder() }
         }
     };
 }
@@ -206,8 +206,12 @@ impl SpecBuilder {
         let all = Self::read_from(spec);
         // The data can also determine these fields.
         Self {
-            classes: all.classes.filter(|_| spec.target().is_class()),
-            epoch_steps: all.epoch_steps.filter(|_| spec.placement == Placement::Federated),
+            classes: if spec.target().is_class() { all.classes } else { None },
+            epoch_steps: if spec.placement == Placement::Federated {
+                all.epoch_steps
+            } else {
+                None
+            },
             keep_brightness: all.keep_brightness.map(|keep| keep && spec.form.table.is_empty()),
             ..all
         }
@@ -223,7 +227,7 @@ impl SpecBuilder {
         self.by_flag().into_iter().flat_map(|(flag, text)| [format!("--{flag}"), text]).collect()
     }
 
-    /// The same settings for the recipe of this network, whichever file has its weights.
+    /// These settings for the recipe of this network, whichever file has its weights.
     pub(crate) fn for_network(&self, pretrained: ff::Pretrained) -> Self {
         Self { tuned: Some(pretrained), ..self.clone() }
     }
@@ -231,7 +235,9 @@ impl SpecBuilder {
     /// The network that `--layers` or `--features` names.
     pub(crate) fn pretrained(&self) -> ff::Pretrained {
         let of_layers = self.layers.as_ref().and_then(|layers| layers.pretrained());
-        let of_features = || further_network(&self.features.as_ref()?.to_string());
-        self.tuned.or(of_layers).or_else(of_features).unwrap_or(ff::Pretrained::DEFAULT)
+        self.tuned
+            .or(of_layers)
+            .or_else(|| further_network(&self.features.as_ref()?.to_string()))
+            .unwrap_or(ff::Pretrained::DEFAULT)
     }
 }

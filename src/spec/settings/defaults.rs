@@ -71,13 +71,17 @@ impl SpecBuilder {
         if objective == Objective::Softmax && !self.is_federated() {
             let is_short =
                 if is_dense { network.steps < LONG_RUN_STEPS } else { epochs < LONG_RUN_EPOCHS };
-            branches = if is_short { 1 } else { branches };
+            if is_short {
+                branches = 1;
+            }
             // With one branch little travels, and half a byte costs 0.1 to 0.2 points in short runs.
             let is_merged = self.branches.unwrap_or(branches) > 1;
-            delta = if delta == Delta::U8 && is_dense && is_merged { Delta::U4 } else { delta };
+            if delta == Delta::U8 && is_dense && is_merged {
+                delta = Delta::U4;
+            }
         }
-        (network.branches, network.delta) =
-            (self.branches.unwrap_or(branches), self.delta.unwrap_or(delta));
+        network.branches = self.branches.unwrap_or(branches);
+        network.delta = self.delta.unwrap_or(delta);
         network.lr = self.lr.unwrap_or(network.lr * network.lr_scale(network.branches));
         Spec {
             format: SPEC_FORMAT,

@@ -51,9 +51,10 @@ const FEATURE_LABEL_STRENGTH: f32 = 5.0;
 
 /// The number of epochs that gives about `steps` steps.
 pub(super) fn epochs(steps: u64, given: &SpecBuilder, samples: u32, batch_size: usize) -> u64 {
-    let steps_per_epoch = match given.is_federated() {
-        true => given.epoch_steps.unwrap_or(DEFAULT.epoch_steps),
-        false => u64::from(samples).div_ceil(batch_size.max(1) as u64),
+    let steps_per_epoch = if given.is_federated() {
+        given.epoch_steps.unwrap_or(DEFAULT.epoch_steps)
+    } else {
+        u64::from(samples).div_ceil(batch_size.max(1) as u64)
     };
     steps / steps_per_epoch.max(1)
 }
@@ -202,8 +203,8 @@ pub(super) fn for_features(given: &SpecBuilder, data: &Data, backbone: &Backbone
     let lr = (is_adam && shape.values() >= MANY_FEATURES).then_some(MANY_FEATURES_RATE);
     let usual = SpecBuilder { lr, dropout: Some(0.5), label_smoothing: Some(0.1), norm, ..common };
     let are_many = has_stages && shape.train >= MANY_PHOTOS && !given.is_federated();
-    let own = are_many.then(|| for_many_photos(given, shape));
-    let from_random = own.unwrap_or_default().or(usual).or(tables(given, shape));
+    let own = if are_many { for_many_photos(given, shape) } else { SpecBuilder::default() };
+    let from_random = own.or(usual).or(tables(given, shape));
     let has_usual_layer = has_stages
         && is_adam
         && given.resolved_defaults().photos.probe_init
@@ -220,15 +221,15 @@ pub(super) fn for_features(given: &SpecBuilder, data: &Data, backbone: &Backbone
         1
     });
     // A probe that misses samples is a worse start than none.
-    match given.probe_init.unwrap_or(has_usual_layer && fits >= needed) {
-        true => SpecBuilder {
-            probe_fits: (fits > 1).then_some(fits),
-            epochs: (data.task() == Task::Regression).then_some(REGRESSION_PROBE_EPOCHS),
-            ..SpecBuilder::default()
-        }
-        .or(from_probe(given, shape, from_random)),
-        false => from_random,
+    if !given.probe_init.unwrap_or(has_usual_layer && fits >= needed) {
+        return from_random;
     }
+    let of_probe = SpecBuilder {
+        probe_fits: (fits > 1).then_some(fits),
+        epochs: (data.task() == Task::Regression).then_some(REGRESSION_PROBE_EPOCHS),
+        ..SpecBuilder::default()
+    };
+    of_probe.or(from_probe(given, shape, from_random))
 }
 
 fn rarest_class_size(data: &Data) -> usize {

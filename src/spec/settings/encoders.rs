@@ -24,13 +24,6 @@ impl HubName {
         let (repository, revision) =
             text.split_once('@').map_or((text, None), |(name, revision)| (name, Some(revision)));
         let (owner, name) = repository.split_once('/')?;
-        let is_word = |part: &str| {
-            part.len() <= MAX_NAME
-                && part.starts_with(|first: char| first.is_ascii_alphanumeric())
-                && part
-                    .chars()
-                    .all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter))
-        };
         // The hub keeps its conversions of pickle files in pull requests.
         let last = revision.map(|revision| revision.strip_prefix("refs/pr/").unwrap_or(revision));
         let is_valid =
@@ -60,16 +53,25 @@ impl HubName {
         self.revision.as_deref().unwrap_or("main")
     }
 
-    /// The same repository at another revision; `None` if that is malformed.
+    /// This repository at another revision; `None` if that is malformed.
     pub(crate) fn at(&self, revision: &str) -> Option<Self> {
         Self::parse(&format!("{}@{revision}", self.repository))
     }
 }
 
+fn is_word(part: &str) -> bool {
+    part.len() <= MAX_NAME
+        && part.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && part.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter))
+}
+
 impl fmt::Display for HubName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.repository)?;
-        self.revision.iter().try_for_each(|revision| write!(f, "@{revision}"))
+        if let Some(revision) = &self.revision {
+            write!(f, "@{revision}")?;
+        }
+        Ok(())
     }
 }
 
@@ -91,7 +93,7 @@ pub(crate) fn encoder_weights(
     file.with_architecture(Some(Pretrained::DESCRIBED)).with_encoder(short_json(&record))
 }
 
-/// By way of text, 0.485 keeps its three digits.
+/// Converts to JSON by way of text, so that 0.485 keeps its three digits.
 pub(super) fn short_json(record: &impl Serialize) -> serde_json::Value {
     serde_json::to_string(record).and_then(|text| serde_json::from_str(&text)).unwrap_or_default()
 }

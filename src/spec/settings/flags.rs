@@ -30,13 +30,18 @@ pub(crate) fn settings(spec: &Spec, data_classes: Option<usize>) -> Vec<Setting>
     let input = spec.network.layers.map(0).values();
     let classes = data_classes.unwrap_or(spec.network.classes);
     // A spec does not record its number of samples, so that number cannot cap the batch size here.
-    let fill = |rest: SpecBuilder| SpecBuilder::of(&rest.with_defaults(input, classes, u32::MAX));
-    let defaults = SpecBuilder::read_from(spec).each_left_out(fill).by_flag();
-    let setting = |(flag, value): (String, String)| {
-        let is_default = defaults.get(&flag) == Some(&value);
-        Setting { flag, value, is_default }
-    };
-    SpecBuilder::of(spec).by_flag().into_iter().map(setting).collect()
+    let defaults = SpecBuilder::read_from(spec)
+        .each_left_out(|rest| SpecBuilder::of(&rest.with_defaults(input, classes, u32::MAX)))
+        .by_flag();
+
+    let flags = SpecBuilder::of(spec).by_flag().into_iter();
+    flags
+        .map(|(flag, value)| Setting {
+            is_default: defaults.get(&flag) == Some(&value),
+            flag,
+            value,
+        })
+        .collect()
 }
 
 /// The flags that a user must type to get this spec, including `--data` for generated data.
@@ -46,7 +51,7 @@ pub(crate) fn typed_settings(spec: &Spec, data_classes: Option<usize>) -> Vec<Se
     let may_be_photos = !["digits", "mnist"].contains(&kind_of(&spec.data));
     let implies_recipe = !spec.form.table.is_empty()
         || spec.form.backbone().is_some()
-        || may_be_photos && *layers == defaults::layers(layers.map(0).values());
+        || (may_be_photos && *layers == defaults::layers(layers.map(0).values()));
     let flag = "recipe".to_owned();
     let value = name_of(&Preset::Digits);
     let plain = Setting { flag, value, is_default: !implies_recipe };

@@ -42,7 +42,7 @@ struct Effort {
     samples: u64,
 }
 
-/// For federated runs; version 0.1.0 always used it.
+/// The effort of federated runs; version 0.1.0 always used it.
 const FULL: Effort = Effort { filters: 64, pairs: false, samples: 100_000 };
 
 /// Fewer images are learnt as well with half the filters (docs/reference/RESULTS.md, "Few photos").
@@ -129,13 +129,13 @@ fn images(given: &SpecBuilder, shape: &Shape, cues: Cues, effort: Effort) -> Spe
     let is_convolutional = layers.is_convolutional();
     let usual = if is_convolutional { Optimizer::Muon } else { Optimizer::Adam };
     let optimizer = given.optimizer.unwrap_or(usual);
-    let unless_sgd = |value: f32| (optimizer != Optimizer::Sgd).then_some(value);
-    let is_asked = |setting| setting == Some(true);
-    let flips = given.flip.unwrap_or(!cues.handedness || is_asked(given.alternate_flip));
+    let is_adaptive = optimizer != Optimizer::Sgd;
+    let flips = given.flip.unwrap_or(!cues.handedness || given.alternate_flip == Some(true));
     let shift =
-        given.shift.unwrap_or(if cues.position && !is_asked(given.reflect) { 0 } else { 2 });
-    let keeps_brightness =
-        given.keep_brightness.unwrap_or(cues.brightness && !is_asked(given.contrast_normalization));
+        given.shift.unwrap_or(if cues.position && given.reflect != Some(true) { 0 } else { 2 });
+    let keeps_brightness = given
+        .keep_brightness
+        .unwrap_or(cues.brightness && given.contrast_normalization != Some(true));
     let branches =
         if is_convolutional { given.branches_for(Objective::Softmax, u64::MAX) } else { 1 };
     let usual = (IMAGE_BATCH / usize::from(branches.max(1))).max(LEAST_IMAGE_BATCH);
@@ -150,10 +150,10 @@ fn images(given: &SpecBuilder, shape: &Shape, cues: Cues, effort: Effort) -> Spe
         epochs: Some(epochs(steps, given, shape.train, batch_size).clamp(LONG_RUN_EPOCHS, 200)),
         batch_size: Some(batch_size),
         optimizer: Some(optimizer),
-        lr: unless_sgd(if optimizer == Optimizer::Muon { 0.03 } else { 0.003 }),
-        head_lr: unless_sgd(0.003),
-        weight_decay: unless_sgd(0.02),
-        head_weight_decay: unless_sgd(0.02),
+        lr: is_adaptive.then_some(if optimizer == Optimizer::Muon { 0.03 } else { 0.003 }),
+        head_lr: is_adaptive.then_some(0.003),
+        weight_decay: is_adaptive.then_some(0.02),
+        head_weight_decay: is_adaptive.then_some(0.02),
         warmup: Some(0.2),
         schedule: Some(LrSchedule::Linear),
         label_smoothing: Some(0.1),
@@ -187,12 +187,11 @@ impl SpecBuilder {
     }
 
     fn by_samples(&self, data: &Data) -> Self {
-        let of = |recipe: Preset| recipe.settings(self, data).except(self);
         if data.sample_kind() == SampleKind::Photos {
             return tuning(self, data).except(self);
         }
         if let Some(recipe) = self.recipe.or((!data.table().is_empty()).then_some(Preset::Tables)) {
-            return of(recipe);
+            return recipe.settings(self, data).except(self);
         }
         if let Some(backbone) = data.backbone() {
             let chosen = for_features(self, data, backbone);
@@ -202,7 +201,7 @@ impl SpecBuilder {
                 features: Some(Features::of(backbone)),
                 resolution: unusual_resolution(backbone),
                 crop: backbone.frame().is_squeezed().then_some(false),
-                adjust_logits: self.suits_adjustment(data).filter(|_| is_default),
+                adjust_logits: (is_default && self.suits_adjustment(data)).then_some(true),
                 ..chosen
             }
             .except(self);
@@ -217,7 +216,7 @@ impl SpecBuilder {
         {
             return Self::default();
         }
-        let chosen = of(Preset::Images);
+        let chosen = Preset::Images.settings(self, data).except(self);
         if data.task() != Task::Classification {
             return chosen;
         }
@@ -226,12 +225,11 @@ impl SpecBuilder {
         if conflicts { Self::default() } else { chosen }
     }
 
-    /// `Some(true)` if these photos get logit adjustment by default.
-    pub(super) fn suits_adjustment(&self, data: &Data) -> Option<bool> {
-        (self.resolved_defaults().photos.adjust_logits
+    /// Whether these photos get logit adjustment by default.
+    pub(super) fn suits_adjustment(&self, data: &Data) -> bool {
+        self.resolved_defaults().photos.adjust_logits
             && self.balance.is_none()
-            && has_rare_classes(data.train_split().labels()))
-        .then_some(true)
+            && has_rare_classes(data.train_split().labels())
     }
 
     /// The spec that version 0.1.0 built from these settings.
@@ -262,7 +260,7 @@ impl SpecBuilder {
             && shape.classes <= BYTE_CLASSES
             && height.max(columns) <= DRAWING_SIDE
             && (self.is_federated()
-                || shape.train >= MANY_DRAWINGS && data.background() != Background::Varied);
+                || (shape.train >= MANY_DRAWINGS && data.background() != Background::Varied));
         !are_drawings
     }
 }

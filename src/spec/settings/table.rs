@@ -128,7 +128,7 @@ macro_rules! settings_table {
     };
 }
 
-/// The same for the rows of the released `SpecArgs`, which cannot grow. New rows go into the table above.
+/// Passes the rows of the released `SpecArgs`, which cannot grow, to `$consumer`. New rows go into the table above.
 macro_rules! first_settings {
     ($consumer:ident $recipe:ty; $($later:tt)*) => {
         $consumer! {

@@ -50,8 +50,10 @@ pub(crate) fn text_weights(
 
 /// `None` unless this untrusted id is that of one text encoder within the bounds.
 pub(crate) fn text_description(id: &BackboneId) -> Option<TextDescription> {
-    let record = id.encoder().filter(|_| id.architecture() == Some(ARCHITECTURE))?;
-    let description = Record::deserialize(record).ok()?.text;
+    if id.architecture() != Some(ARCHITECTURE) {
+        return None;
+    }
+    let description = Record::deserialize(id.encoder()?).ok()?.text;
     let is_plain = id.is_sound() && id.side().is_none() && id.networks().count() == 1;
     (is_plain && description.check().is_ok()).then_some(description)
 }

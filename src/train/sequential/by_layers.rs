@@ -20,7 +20,7 @@ use crate::{
 /// The encoded outputs of a layer, by step of the branch and by shard.
 type Outputs = Vec<Vec<Vec<u8>>>;
 
-/// Above the first layer it needs online activations. It never supports adaptive negatives.
+/// A chapter to train again. Above the first layer it needs online activations, and it never supports adaptive negatives.
 pub(crate) struct ByLayers<'a> {
     pub(crate) schedule: Schedule,
     pub(crate) chapter: u64,
@@ -36,7 +36,7 @@ pub(crate) struct ByLayers<'a> {
 
 /// What a branch has made.
 struct Branch {
-    /// By shard.
+    /// The encoded change of each shard.
     changes: Vec<Bytes>,
     /// The step at which it ends.
     end: u64,
@@ -46,7 +46,7 @@ struct Branch {
 #[derive(Default)]
 struct Flow {
     below: Outputs,
-    /// Empty if no layer reads them.
+    /// The layer's outputs; empty if no layer reads them.
     made: Outputs,
 }
 
@@ -69,21 +69,24 @@ impl ByLayers<'_> {
             };
             branches.push(Branch { changes, end: steps.end });
         }
-        let merge = |(at, shard): (usize, Shard)| {
-            (self.proceed)().then_some(())?;
+        let mut ends = Vec::new();
+        for (at, shard) in
+            spec.shards().into_iter().take(layers * spec.shards_per_layer).enumerate()
+        {
+            if !(self.proceed)() {
+                return None;
+            }
             let changes =
                 branches.iter().map(|branch| Some((&branch.changes.get(at)?[..], branch.end)));
             let changes: Vec<_> = changes.collect::<Option<_>>()?;
             let cell = Cell { spec, shard, steps: self.steps() };
-            let mean = (count > 1).then(|| cell.mean(&changes)).transpose().ok()?;
+            let mean = if count > 1 { Some(cell.mean(&changes).ok()?) } else { None };
             let start = self.starts.get(at).map(|(_, bytes)| bytes.clone());
             let start = start.unwrap_or_else(|| self.schedule.first_checkpoint(shard));
             let (first_change, _) = changes[0];
             let end = cell.apply(&start, mean.as_deref().unwrap_or(first_change), count).ok()?;
-            Some(Bytes::from(end))
-        };
-        let shards = spec.shards().into_iter().take(layers * spec.shards_per_layer);
-        let ends = shards.enumerate().map(merge).collect::<Option<_>>()?;
+            ends.push(Bytes::from(end));
+        }
         let changes = branches.iter().flat_map(|branch| &branch.changes);
         Some((ends, changes.map(|change| Hash::of(change)).collect()))
     }
@@ -123,7 +126,9 @@ impl ByLayers<'_> {
             let read = if layer + 1 < layers { steps.clone().count() } else { 0 };
             flow = Flow { below: flow.made, made: vec![Vec::new(); read] };
             for shard in (0..spec.shards_per_layer).map(|index| Shard { layer, index }) {
-                (self.proceed)().then_some(())?;
+                if !(self.proceed)() {
+                    return None;
+                }
                 let state = self.start(spec, shard)?;
                 let start = spec.is_merged().then(|| state.copy_weights());
                 let end = self.trained(spec, (shard, state), steps.clone(), &mut flow)?;
@@ -149,7 +154,9 @@ impl ByLayers<'_> {
     ) -> Option<ShardState> {
         state.step = steps.start;
         for (at, step) in steps.enumerate() {
-            (self.proceed)().then_some(())?;
+            if !(self.proceed)() {
+                return None;
+            }
             let buffers = &mut (self.buffers)();
             let (outputs, report) = if shard.layer == 0 {
                 let input = self.schedule.batch(step, None, Default::default());
@@ -166,7 +173,9 @@ impl ByLayers<'_> {
                     self.workers,
                 )
             };
-            report.fault.or(self.schedule.fault()).is_none().then_some(())?;
+            if report.fault.or(self.schedule.fault()).is_some() {
+                return None;
+            }
             if let Some(made) = made.get_mut(at) {
                 made.push(encode(&outputs, spec, shard));
             }

@@ -96,7 +96,7 @@ impl Sequential {
     }
 
     fn can_resume_at(&self, step: u64) -> bool {
-        !self.spec.network.is_merged() && self.spec.activations == ActivationKind::Online
+        (!self.spec.network.is_merged() && self.spec.activations == ActivationKind::Online)
             || self.plan.is_boundary(step)
     }
 
@@ -218,8 +218,9 @@ impl Sequential {
         let mut means: Vec<Mean> = Vec::new();
         for branch in 0..branches {
             let part = self.plan.branch_steps(chapter, branch);
-            let copy = |start: &ShardState| ShardState { step: part.start, ..start.clone() };
-            drop(self.network.replace_shards(starts.iter().map(copy).collect()));
+            let copies =
+                starts.iter().map(|start| ShardState { step: part.start, ..start.clone() });
+            drop(self.network.replace_shards(copies.collect()));
             if !train(self, part.clone())? {
                 drop(self.network.replace_shards(starts));
                 return Ok(false);
@@ -239,10 +240,11 @@ impl Sequential {
                 }
             }
         }
-        let merge = |(start, mean): (_, Mean)| {
-            mean.finish(spec).applied(spec, start, steps.clone(), branches)
-        };
-        drop(self.network.replace_shards(starts.iter().zip(means).map(merge).collect()));
+        let merged = starts
+            .iter()
+            .zip(means)
+            .map(|(start, mean)| mean.finish(spec).applied(spec, start, steps.clone(), branches));
+        drop(self.network.replace_shards(merged.collect()));
         Ok(true)
     }
 
@@ -278,12 +280,13 @@ impl Sequential {
     /// The first layer's input.
     fn images(&mut self, step: u64) -> Batch {
         let is_old = self.tables.len() == self.lag();
-        let table = self.tables.front().filter(|_| is_old);
+        let table = if is_old { self.tables.front() } else { None };
         self.schedule.batch(step, table, std::mem::take(&mut self.pixels))
     }
 
     fn update_table(&mut self, logits: &Array2<f32>, step: u64) -> Result<(), Diverged> {
-        let (spec, Some(table)) = (&self.spec.network, &mut self.table) else { return Ok(()) };
+        let Some(table) = &mut self.table else { return Ok(()) };
+        let spec = &self.spec.network;
         let drawn = self.schedule.draw_wrong_labels(table, logits);
         drawn.map_err(|fault| Diverged::new(spec, spec.top_shard(), step + 1, fault))
     }
@@ -325,22 +328,26 @@ impl Sequential {
                 }
             }
             let is_read = layer + 1 < self.spec.network.depth() || self.table.is_some();
+            if !is_read {
+                break;
+            }
             let mut outputs = Vec::new();
-            for (at, step) in steps.clone().enumerate().filter(|_| is_read) {
-                let forward = |network: &mut Network, below: &LayerInput<'_>| {
+            for (at, step) in steps.clone().enumerate() {
+                let shards = self.on_input(layer, step, below.get(at), |network, below| {
                     network.layer_outputs(layer, step, below, workers)
-                };
-                let shards = self.on_input(layer, step, below.get(at), forward)?;
+                })?;
                 self.check(layer, shards.iter().map(Activations::fault), step + 1)?;
                 outputs.push(self.encoded(layer, &shards));
                 self.network.give(shards);
             }
             below = outputs;
         }
-        for (at, step) in steps.enumerate().filter(|_| self.table.is_some()).collect::<Vec<_>>() {
-            let depth = self.spec.network.depth();
-            let top = self.decoded(depth, step, below.get(at))?;
-            self.update_table(&top.logits, step)?;
+        if self.table.is_some() {
+            for (at, step) in steps.enumerate() {
+                let depth = self.spec.network.depth();
+                let top = self.decoded(depth, step, below.get(at))?;
+                self.update_table(&top.logits, step)?;
+            }
         }
         Ok(true)
     }
@@ -385,8 +392,8 @@ impl Sequential {
 
     fn encoded(&self, layer: usize, shards: &[Activations]) -> Vec<Vec<u8>> {
         let spec = &self.spec.network;
-        let encode = |(index, outputs)| encode(outputs, spec, Shard { layer, index });
-        shards.iter().enumerate().map(encode).collect()
+        let shards = shards.iter().enumerate();
+        shards.map(|(index, outputs)| encode(outputs, spec, Shard { layer, index })).collect()
     }
 
     /// The input of `layer` in a step; outputs without a fault can be decoded.
@@ -396,32 +403,33 @@ impl Sequential {
         step: u64,
         below: Option<&Vec<Vec<u8>>>,
     ) -> Result<Activations, Diverged> {
-        let below = below.into_iter().flatten();
-        let shard = |index| Shard { layer: layer - 1, index };
-        let decode =
-            |(index, bytes): (usize, &Vec<u8>)| decode(bytes, &self.spec.network, shard(index));
-        let shards: Result<Vec<Activations>, _> = below.enumerate().map(decode).collect();
         let spec = &self.spec.network;
-        let below = Shard { layer: layer - 1, index: 0 };
-        let diverged = |_| Diverged::new(spec, below, step + 1, Fault::Weights);
-        shards.map(|shards| concat(&shards)).map_err(diverged)
+        let first = Shard { layer: layer - 1, index: 0 };
+        let mut shards = Vec::new();
+        for (index, bytes) in below.into_iter().flatten().enumerate() {
+            let outputs = decode(bytes, spec, Shard { index, ..first });
+            shards.push(outputs.map_err(|_| Diverged::new(spec, first, step + 1, Fault::Weights))?);
+        }
+        Ok(concat(&shards))
     }
 
     /// The checkpoints needed to resume here; empty if that is impossible.
     pub fn checkpoints(&self) -> Vec<(Checkpoint, Bytes)> {
         let Some(step) = self.step() else { return Vec::new() };
         let network = &self.spec.network;
-        let shards = network.shards().into_iter().zip(self.network.shards());
-        let shards = shards.map(|(shard, state)| checkpoint::encode(state, network, shard));
-        let shards = self.plan.model_shards().zip(shards);
-        let shards = shards.map(|(shard, bytes)| made(shard, step, bytes));
-        let tables = self.plan.feedback_shard().into_iter().flat_map(|shard| {
+        let mut checkpoints = Vec::new();
+        let states = network.shards().into_iter().zip(self.network.shards());
+        for (id, (shard, state)) in self.plan.model_shards().zip(states) {
+            checkpoints.push(made(id, step, checkpoint::encode(state, network, shard)));
+        }
+        if let Some(id) = self.plan.feedback_shard() {
             let tables = self.table.iter().chain(&self.tables);
             let tables: BTreeMap<u64, _> = tables.map(|table| (table.step(), table)).collect();
-            let encode = |table| checkpoint::encode_table(table, network);
-            tables.into_iter().map(move |(step, table)| made(shard, step, encode(table)))
-        });
-        shards.chain(tables).collect()
+            for (step, table) in tables {
+                checkpoints.push(made(id, step, checkpoint::encode_table(table, network)));
+            }
+        }
+        checkpoints
     }
 
     /// Resumes at the latest step for which `stored` is complete. Returns that step, or 0.
@@ -441,12 +449,11 @@ impl Sequential {
             return None;
         }
         let network = &self.spec.network;
-        let state = |(number, shard): (ShardId, _)| -> Option<ShardState> {
-            checkpoint::decode(stored.get(&(number, step))?, network, shard, step).ok()
-        };
-        let shards: Option<Vec<ShardState>> =
-            self.plan.model_shards().zip(network.shards()).map(state).collect();
-        let shards = Network::from_shards(network.clone(), shards?).ok()?;
+        let mut states = Vec::new();
+        for (id, shard) in self.plan.model_shards().zip(network.shards()) {
+            states.push(checkpoint::decode(stored.get(&(id, step))?, network, shard, step).ok()?);
+        }
+        let shards = Network::from_shards(network.clone(), states).ok()?;
         let (table, tables) = match self.plan.feedback_shard() {
             Some(shard) => self.tables_at(shard, step, stored)?,
             None => (None, VecDeque::new()),

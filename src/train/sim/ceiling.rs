@@ -18,10 +18,11 @@ pub fn ceiling(plan: &Plan, speeds: &[f64]) -> f64 {
     run_ceiling(&plan.clone().into(), speeds)
 }
 
-/// The same for any run.
+/// As [`ceiling`], for a plan with all its settings.
 pub(crate) fn run_ceiling(plan: &RunPlan, speeds: &[f64]) -> f64 {
     let shards: Vec<f64> = plan.shards().map(|shard| plan.cost(shard) as f64).collect();
-    let (Some(&first), all) = (speeds.first(), shards.iter().sum::<f64>()) else { return 1.0 };
+    let Some(&first) = speeds.first() else { return 1.0 };
+    let all: f64 = shards.iter().sum();
     let largest = shards.iter().copied().fold(0.0, f64::max);
     let fastest = speeds.iter().copied().fold(0.0, f64::max);
     let chapters = plan.chapters().max(1) as f64;
@@ -75,7 +76,9 @@ fn slowest(mut shards: Vec<f64>, speeds: &[f64]) -> f64 {
     for shard in shards {
         let after = |at: usize| (loads[at] + shard) / speeds[at];
         let best = (0..speeds.len()).min_by(|&a, &b| after(a).total_cmp(&after(b)));
-        best.into_iter().for_each(|at| loads[at] += shard);
+        if let Some(at) = best {
+            loads[at] += shard;
+        }
     }
     loads.iter().zip(speeds).map(|(load, speed)| load / speed).fold(0.0, f64::max)
 }

@@ -106,9 +106,8 @@ impl CostModel {
         let has_maps = network.layers.is_convolutional() && !network.layers.tuning().has_tokens;
         let own = if gain(network) > 1.0 && share < 0.5 && has_maps { FIRST_LAYER } else { 1.0 };
         let others = (1.0 - own * share) / (1.0 - share).max(1e-9);
-        let layer = |layer| if layer == 0 { own } else { others };
-        let is_alone = network.depth() == 1;
-        let layers = (0..network.depth()).map(|index| if is_alone { 1.0 } else { layer(index) });
+        let own = if network.depth() == 1 { 1.0 } else { own };
+        let layers = (0..network.depth()).map(|layer| if layer == 0 { own } else { others });
         let drawing = if is_drawn { MEASURED.drawing } else { 0.0 };
         Self::with_layers(network, layers.collect(), drawing)
     }
@@ -124,13 +123,12 @@ impl CostModel {
         };
         let layers = 0..network.depth();
         let all: f64 = layers.clone().map(spent).sum();
-        let factor = |layer: usize| {
+        let factors = layers.map(|layer| {
             let macs =
                 network.step_macs(Shard { layer, index: 0 }) * network.shards_per_layer as u64;
             spent(layer) / all * cost.operations as f64 / (2.0 * macs as f64)
-        };
-        let layers = layers.map(factor).collect();
-        (Self::with_layers(network, layers, drawing_seconds * gflops), gflops)
+        });
+        (Self::with_layers(network, factors.collect(), drawing_seconds * gflops), gflops)
     }
 
     /// The cost of a step of a shard in `ffp2p train`.
@@ -146,15 +144,15 @@ impl CostModel {
             Objective::Goodness => 1 + network.classes,
             Objective::Softmax => 1,
         };
-        let macs = |shard: Shard| {
+        let macs = network.shards().into_iter().map(|shard| {
             let passes = if shard.layer == 0 { 1 } else { passes };
             network.product_macs(shard) as f64 * passes as f64
-        };
-        let all: f64 = network.shards().into_iter().map(macs).sum();
+        });
+        let all: f64 = macs.sum();
         2.0 * all * f64::from(samples) / 1e9
     }
 
-    /// The same for the last score, which uses floats and all views.
+    /// The cost of the last score, which uses floats and all views.
     pub(super) fn last_scoring(&self, network: &NetworkSpec, samples: u32) -> Gflop {
         self.scoring(network, samples) * gain(network) * f64::from(network.views)
     }
@@ -182,23 +180,17 @@ impl CostModel {
         train_samples: u32,
         scored: u32,
     ) -> Costs {
-        let layers = || (0..network.depth()).map(|layer| Shard { layer, index: 0 });
         let megabytes = |shard| encoded_len(network, shard) as f64 / 1e6;
         // A layer's shards that do a step one after the other decode what they read once. Where a shard
         // does a whole chapter before the next one does, each decodes all of it.
         let batches = if plan.is_by_chapter() { network.shards_per_layer as f64 } else { 1.0 };
-        let read = |shard: Shard| {
-            let below = shard.layer.checked_sub(1).map(|layer| Shard { layer, index: 0 });
-            below.map_or(0.0, |below| batches * megabytes(below))
-        };
-        let made = |shard: Shard| {
-            let is_read =
-                !plan.readers(ShardId((shard.layer * network.shards_per_layer) as u16)).is_empty();
-            if is_read { megabytes(shard) } else { 0.0 }
-        };
         let local = if plan.is_by_chapter() { LOCAL } else { 1.0 };
-        let exchanging = |shard| {
-            local * (self.handling + self.encoding * made(shard) + self.decoding * read(shard))
+        let exchanging = |shard: Shard| {
+            let below = shard.layer.checked_sub(1).map(|layer| Shard { layer, index: 0 });
+            let read = below.map_or(0.0, |below| batches * megabytes(below));
+            let id = ShardId((shard.layer * network.shards_per_layer) as u16);
+            let made = if plan.readers(id).is_empty() { 0.0 } else { megabytes(shard) };
+            local * (self.handling + self.encoding * made + self.decoding * read)
         };
         let refreshing = |shard: Shard| {
             let forward = 2.0 * network.product_macs(shard) as f64 / 1e9;
@@ -206,19 +198,21 @@ impl CostModel {
             forward * (passes * network.batch_size) as f64 + exchanging(shard)
         };
         let table = self.encoding * f64::from(train_samples) / 1e6;
-        let state = |shard| self.encoding * checkpoint::encoded_len(network, shard, 0) as f64 / 1e6;
-        let change = |shard| self.change(network, shard);
         let top = network.feedback_shard().map_or(0.0, |shard| {
             self.decoding * megabytes(Shard { layer: shard.layer - 1, index: 0 })
         });
         let list = |work: &dyn Fn(Shard) -> Gflop, feedback: Gflop| {
-            layers().map(|shard| kilomacs(work(shard))).chain([kilomacs(feedback)]).collect()
+            let layers = (0..network.depth()).map(|layer| Shard { layer, index: 0 });
+            layers.map(|shard| kilomacs(work(shard))).chain([kilomacs(feedback)]).collect()
         };
         Costs {
             train: list(&|shard| self.step(network, shard) + exchanging(shard), top),
             refresh: list(&refreshing, 0.0),
-            checkpoint: list(&state, table),
-            change: list(&change, 0.0),
+            checkpoint: list(
+                &|shard| self.encoding * checkpoint::encoded_len(network, shard, 0) as f64 / 1e6,
+                table,
+            ),
+            change: list(&|shard| self.change(network, shard), 0.0),
             evaluate: kilomacs(self.scoring(network, scored)),
             prepare: kilomacs(self.drawing * f64::from(train_samples)),
             message: kilomacs(self.message),

@@ -6,9 +6,10 @@ use ffp2p_proto::transfer::keepers::COPIES;
 
 use crate::{data::BackboneId, spec::feature_count};
 
-/// Until a helper has found the run, and has listened to its peers.
+/// The time until a helper has found the run, and has listened to its peers.
 const JOIN_SECONDS: f64 = 3.0;
-/// The same if it generates its data, and so listens at about the same time as the first machine. Fitted to 32 real nodes.
+/// The delay of a helper that generates its data, and so listens at about the same time as the first machine. Fitted to
+/// 32 real nodes.
 const LAG_SECONDS: f64 = 0.6;
 /// What is left of a photo after lossless compression and as JPEG, if it cannot be sampled.
 const USUAL_COMPRESSION: f64 = 0.5;
@@ -24,16 +25,16 @@ const MAX_CHATTER_SHARE: f64 = 0.5;
 pub(crate) struct Start {
     /// The seconds for which a new node only listens.
     pub(in crate::train) listening_seconds: f64,
-    /// Before anything can be shared.
+    /// The work of reading, before anything can be shared.
     pub(in crate::train) reading: f64,
-    /// Helpers share them once they have the weights.
+    /// The work for the features, which helpers share once they have the weights.
     pub(in crate::train) features: f64,
-    /// The traffic if helpers computed all of them.
+    /// The traffic if helpers computed all features.
     pub(in crate::train) feature_bytes: f64,
     /// The quick model's fit and the profile, on the first machine.
     pub(in crate::train) fit: f64,
     pub(in crate::train) is_fit_late: bool,
-    /// Each helper fetches these three.
+    /// Each helper fetches the weights, the data and the quick model.
     pub(in crate::train) weights: f64,
     pub(in crate::train) data: f64,
     pub(in crate::train) quick_model: f64,
@@ -48,7 +49,7 @@ pub(crate) struct Start {
 pub(crate) struct WholeJob {
     pub(crate) alone: f64,
     pub(crate) together: f64,
-    /// Until the helpers have all that they need from the first machine.
+    /// The time until the helpers have all that they need from the first machine.
     pub(in crate::train) handover: f64,
 }
 

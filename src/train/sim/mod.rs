@@ -198,7 +198,7 @@ impl Simulation {
         let all: Vec<f64> = self.gflops.iter().copied().cycle().take(nodes).collect();
         let useful = if whole.is_private() { nodes } else { useful_machines(&whole) };
         let speeds = self.seated(&all, useful + usize::from(SPARE_WORKERS));
-        let slowest = speeds.iter().copied().fold(f64::INFINITY, f64::min);
+        let slowest = minimum(&speeds);
         let chapters = self.simulated(&whole, &speeds);
         let steps = whole.chapter_start(chapters);
         let mut plan = whole.clone();
@@ -247,9 +247,10 @@ impl Simulation {
 
     /// Chapters to simulate on such machines.
     fn simulated(&self, plan: &RunPlan, speeds: &[f64]) -> u64 {
-        let least = match plan.is_by_chapter() {
-            true => MIN_CHAPTERS_PER_LAYER * plan.layers.len() as u64,
-            false => MIN_CHAPTERS,
+        let least = if plan.is_by_chapter() {
+            MIN_CHAPTERS_PER_LAYER * plan.layers.len() as u64
+        } else {
+            MIN_CHAPTERS
         };
         let nodes = speeds.len() as f64;
         let shards = self.spec.network.shards_per_layer as f64;
@@ -316,12 +317,15 @@ impl Simulation {
         };
         let changes: Vec<u64> =
             layers(network).map(|shard| checkpoint::change_len(network, shard) as u64).collect();
-        let machine = |gflops: &f64| Machine::new(Role::Worker, cost_model::macs(*gflops));
-        let start = |machine| {
-            let late = self.joins.filter(|_| machine + 1 == speeds.len());
-            let when = late.map_or(When::At(0), |percent| When::Done(10 * percent));
+        let machines =
+            speeds.iter().map(|gflops| Machine::new(Role::Worker, cost_model::macs(*gflops)));
+        let starts = (0..starting).map(|machine| {
+            let when = match self.joins {
+                Some(percent) if machine + 1 == speeds.len() => When::Done(10 * percent),
+                _ => When::At(0),
+            };
             (when, Fault::Start { machine, disk: false })
-        };
+        });
         let crashes = self.churn.schedule(self.seed, starting, limit);
         Scenario {
             mathematics: Rc::new(Shapes::new(
@@ -334,8 +338,8 @@ impl Simulation {
             config: self.config.clone(),
             calm: weather.clone(),
             weather,
-            machines: speeds.iter().map(machine).collect(),
-            schedule: (0..starting).map(start).chain(crashes).collect(),
+            machines: machines.collect(),
+            schedule: starts.chain(crashes).collect(),
             ..Scenario::quiet(self.seed, plan.uniform(), 0)
         }
     }
@@ -344,7 +348,7 @@ impl Simulation {
 /// A step of all shards once the pipeline is full.
 struct Steady {
     seconds: f64,
-    /// In and out, of the machine with the most traffic.
+    /// The bytes in and out of the machine with the most traffic.
     bytes: f64,
 }
 
@@ -352,8 +356,9 @@ impl Steady {
     fn of(forecast: &Forecast, plan: &RunPlan) -> Self {
         let all = plan.steps as f64;
         let parts = &forecast.parts;
-        let at = |percent: usize| parts.get(parts.len() * percent / 100);
-        let (Some(from), Some(until)) = (at(STEADY_FROM), at(STEADY_UNTIL)) else {
+        let [Some(from), Some(until)] =
+            [STEADY_FROM, STEADY_UNTIL].map(|percent| parts.get(parts.len() * percent / 100))
+        else {
             let most = forecast.bytes.iter().max().copied().unwrap_or(0);
             return Self { seconds: forecast.took_us as f64 / 1e6 / all, bytes: most as f64 / all };
         };
@@ -465,20 +470,17 @@ impl Newcomer {
         let normal = speed(from, at);
         let windows = |from: f64, until: f64| -> Vec<f64> {
             let ticks = ((until - WINDOW_SECONDS - from) / TICK_SECONDS) as usize;
-            let begin = |tick| from + TICK_SECONDS * tick as f64;
-            (0..ticks)
-                .map(|tick| speed(begin(tick), begin(tick) + WINDOW_SECONDS) / normal)
-                .collect()
+            let begins = (0..ticks).map(|tick| from + TICK_SECONDS * tick as f64);
+            begins.map(|begin| speed(begin, begin + WINDOW_SECONDS) / normal).collect()
         };
         let before = windows(from, at);
         let after = windows(at, until);
         let later = speed(at + SETTLING_SECONDS, until) / normal;
-        let lowest = |speeds: &[f64]| speeds.iter().copied().fold(f64::INFINITY, f64::min);
         let settled = until > at + SETTLING_SECONDS + WINDOW_SECONDS && normal > 0.0;
         settled.then(|| Self {
             at,
-            lowest_before: lowest(&before),
-            lowest_after: lowest(&after),
+            lowest_before: minimum(&before),
+            lowest_after: minimum(&after),
             slow_seconds: TICK_SECONDS * longest_slow_streak(&after) as f64,
             later,
         })
@@ -491,6 +493,10 @@ fn parts_done(times: &[f64], at: f64) -> f64 {
     let begin = count.checked_sub(1).map_or(0.0, |last| times[last]);
     let part = times.get(count).map_or(0.0, |end| ((at - begin) / (end - begin)).clamp(0.0, 1.0));
     count as f64 + part
+}
+
+fn minimum(speeds: &[f64]) -> f64 {
+    speeds.iter().copied().fold(f64::INFINITY, f64::min)
 }
 
 /// The longest streak of slow windows.

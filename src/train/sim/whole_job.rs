@@ -59,12 +59,12 @@ fn speed_up(run: &Prediction, simulation: &Simulation) -> f64 {
 pub(crate) struct QuickModel {
     backbone: BackboneId,
     is_late: bool,
-    /// Of the file that a tuning's helpers fetch.
+    /// The size of the file that a tuning's helpers fetch.
     bytes: usize,
 }
 
 impl QuickModel {
-    /// That of a run which is prepared in full.
+    /// The quick model of a run which is prepared in full.
     pub(crate) fn of(spec: &Spec) -> Option<Self> {
         Some(Self {
             backbone: spec.quick_backbone()?.clone(),
@@ -73,17 +73,26 @@ impl QuickModel {
         })
     }
 
-    /// One that a tuning would train with this spec.
+    /// The quick model that a tuning would train with this spec.
     pub(crate) fn planned(quick: &Spec, is_late: bool) -> Option<Self> {
         let bytes = weights(&quick.network) * size_of::<f32>();
         Some(Self { backbone: quick.quick_backbone()?.clone(), is_late, bytes })
     }
 }
 
+/// The bytes in which a network is sent.
+fn size(id: BackboneId) -> f64 {
+    compact_blob(&id).unwrap_or(blob_of(&id)).size as f64
+}
+
+/// The work of a network for one photo.
+fn gflop(id: &BackboneId) -> f64 {
+    2e-9 * photo_macs(id) as f64
+}
+
 impl Start {
     pub(crate) fn new(run: &Run, quick: Option<&QuickModel>, simulation: &Simulation) -> Self {
         let spec = &run.spec;
-        let size = |id: BackboneId| compact_blob(&id).unwrap_or(blob_of(&id)).size as f64;
         let initial = run.start.as_ref().map_or(0, |start| start.file.len()) as f64;
         let plain = Self {
             listening_seconds: simulation.config.listen_ms as f64 / 1e3,
@@ -94,7 +103,6 @@ impl Start {
             ..Self::default()
         };
         let Some(QuickModel { backbone, is_late, bytes }) = quick else { return plain };
-        let gflop = |id: &BackboneId| 2e-9 * photo_macs(id) as f64;
         let learnt = f64::from(simulation.train_samples);
         let photos = learnt + f64::from(simulation.test_samples);
         let width = feature_count(backbone) as f64;

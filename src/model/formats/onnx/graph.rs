@@ -104,12 +104,9 @@ impl Graph {
     /// The type of an input or output, with a variable batch size.
     fn value(name: &str, number: Number, sample: &[usize]) -> ValueProto {
         let samples = ExtentProto { value: None, name: Some("samples".to_owned()) };
-        let extent = |&extent: &usize| ExtentProto { value: Some(extent as i64), name: None };
-        Self::value_with(
-            name,
-            number,
-            [samples].into_iter().chain(sample.iter().map(extent)).collect(),
-        )
+        let extents =
+            sample.iter().map(|&extent| ExtentProto { value: Some(extent as i64), name: None });
+        Self::value_with(name, number, [samples].into_iter().chain(extents).collect())
     }
 
     fn value_with(name: &str, number: Number, dim: Vec<ExtentProto>) -> ValueProto {
@@ -164,17 +161,16 @@ impl Graph {
     /// Encodes the model file.
     pub(super) fn finish(mut self, metadata: &BTreeMap<String, String>) -> Vec<u8> {
         self.inner.name = "ffp2p".to_owned();
-        let entry = |(key, value): (&String, &String)| EntryProto {
-            key: key.clone(),
-            value: value.clone(),
-        };
+        let entries = metadata
+            .iter()
+            .map(|(key, value)| EntryProto { key: key.clone(), value: value.clone() });
         let model = ModelProto {
             ir_version: IR_VERSION,
             producer_name: "ffp2p".to_owned(),
             producer_version: env!("CARGO_PKG_VERSION").to_owned(),
             graph: Some(self.inner),
             opset_import: vec![OperatorSetProto { domain: String::new(), version: OPSET }],
-            metadata_props: metadata.iter().map(entry).collect(),
+            metadata_props: entries.collect(),
         };
         model.encode_to_vec()
     }

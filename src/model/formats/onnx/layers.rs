@@ -111,11 +111,18 @@ fn whitened(graph: &mut Graph, image: Map, pixels: &OnnxValue) -> OnnxValue {
     let filters = whitening_filters(image.channels);
     let count = filters.len() / (4 * image.channels);
     let filters = graph.floats(&[count, image.channels, 2, 2], &filters);
-    let indices = |size: usize| (0..=size).map(|at| at.min(size - 1) as i64).collect();
-    let wider = gathered(graph, pixels, [image.height, image.width].map(indices));
+    let indices = [image.height, image.width]
+        .map(|size| (0..=size).map(|at| at.min(size - 1) as i64).collect());
+    let wider = gathered(graph, pixels, indices);
     let values =
         graph.op_with("Conv", &[&wider, &filters], [("kernel_shape", Attribute::Ints(vec![2, 2]))]);
     graph.op("Relu", &[&values])
+}
+
+/// The indices of a shifted axis, padded by reflection.
+fn shifted_indices(size: usize, shift: i64) -> impl Iterator<Item = i64> {
+    let last = size as i64 - 1;
+    (0..=last).map(move |at| (at - shift).abs()).map(move |at| at.min(2 * last - at).max(0))
 }
 
 /// Stacks the views: original and mirrored, both shifted down-right, both shifted up-left.
@@ -125,17 +132,14 @@ pub(super) fn views(
     count: usize,
     pixels: &OnnxValue,
 ) -> OnnxValue {
-    let view = |view: usize| {
-        let indices = |size: usize, is_mirrored: bool| {
-            let last = size as i64 - 1;
-            let shift = [0, 1, -1][view / 2 % 3];
-            // Padding by reflection.
-            let from =
-                (0..=last).map(|at: i64| (at - shift).abs()).map(|at| at.min(2 * last - at).max(0));
-            from.map(|at| if is_mirrored { last - at } else { at }).collect()
-        };
-        gathered(graph, pixels, [indices(form.height, false), indices(form.width, view % 2 == 1)])
-    };
-    let inputs: Vec<OnnxValue> = (0..count).map(view).collect();
+    let mut inputs = Vec::new();
+    for view in 0..count {
+        let shift = [0, 1, -1][view / 2 % 3];
+        let rows = shifted_indices(form.height, shift);
+        let columns = shifted_indices(form.width, shift);
+        let last = form.width as i64 - 1;
+        let columns = columns.map(|at| if view % 2 == 1 { last - at } else { at });
+        inputs.push(gathered(graph, pixels, [rows.collect(), columns.collect()]));
+    }
     graph.op_with("Concat", &inputs.iter().collect::<Vec<_>>(), [("axis", Attribute::Int(0))])
 }

@@ -73,8 +73,10 @@ fn calibrated_logits(
     } else {
         by_layers(graph, spec, &network.tensors(), &bytes)
     };
-    let divisor = spec.form.divisor();
-    Ok(divisor.map(|divisor| graph.scalar_op("Mul", &scores, 1.0 / divisor)).unwrap_or(scores))
+    Ok(match spec.form.divisor() {
+        Some(divisor) => graph.scalar_op("Mul", &scores, 1.0 / divisor),
+        None => scores,
+    })
 }
 
 fn by_layers(graph: &mut Graph, spec: &Spec, owned: &[Tensor], bytes: &OnnxValue) -> OnnxValue {
@@ -94,11 +96,10 @@ fn by_layers(graph: &mut Graph, spec: &Spec, owned: &[Tensor], bytes: &OnnxValue
             tensors.by_heads(graph, labelled)
         }
         (Norm::Rms, Objective::Goodness, Classifier::Goodness) => {
-            let one = |label: usize| {
-                let strength = |at| if at == label { network.label_strength } else { 0.0 };
-                (0..network.classes).map(strength).collect()
-            };
-            let labels: Vec<Vec<f32>> = (0..network.classes).map(one).collect();
+            let mut labels = vec![vec![0.0; network.classes]; network.classes];
+            for (label, row) in labels.iter_mut().enumerate() {
+                row[label] = network.label_strength;
+            }
             let labelled = with_labels(graph, network, &pixels, &labels);
             let goodness = tensors.goodness(graph, labelled);
             graph.reshape(&goodness, &[-1, network.classes as i64])
@@ -115,7 +116,6 @@ fn input(
     extractor: Option<&Extractor>,
 ) -> OnnxValue {
     let form = &spec.form;
-    let float = |graph: &mut Graph, value: &OnnxValue| graph.cast(value, Number::F32);
     if let Some((frame, photo)) = form.frame().zip(photo) {
         let pixels = backbone::square(graph, photo, frame);
         match form.backbone().zip(extractor) {
@@ -126,7 +126,7 @@ fn input(
         }
     } else if form.table.is_empty() {
         let image = graph.input("image", Number::U8, &[form.channels, form.height, form.width]);
-        float(graph, &image)
+        graph.cast(&image, Number::F32)
     } else {
         let row = match extractor {
             Some(Extractor::Texts(encoder)) => {
@@ -134,10 +134,8 @@ fn input(
             }
             _ => row_input(graph, &form.table),
         };
-        let [means, deviations]: [Vec<f64>; 2] = [
-            form.table.iter().map(|column| column.mean).collect(),
-            form.table.iter().map(|column| column.deviation).collect(),
-        ];
+        let means: Vec<f64> = form.table.iter().map(|column| column.mean).collect();
+        let deviations: Vec<f64> = form.table.iter().map(|column| column.deviation).collect();
         let means = graph.doubles(&means);
         let deviations = graph.doubles(&deviations);
         let [steps, centre, min, max] = [f64::from(STEPS), f64::from(MEAN) + 0.5, 0.0, 255.0]
@@ -152,7 +150,7 @@ fn input(
         let byte = graph.op("Floor", &[&byte]);
         let byte = graph.op("Max", &[&byte, &min]);
         let byte = graph.op("Min", &[&byte, &max]);
-        float(graph, &byte)
+        graph.cast(&byte, Number::F32)
     }
 }
 
@@ -168,7 +166,7 @@ fn row_input(graph: &mut Graph, inputs: &[Column]) -> OnnxValue {
     graph.op_with("Gather", &[&row, &each], [("axis", Attribute::Int(1))])
 }
 
-/// The same, followed by the features of `input_ids` and `attention_mask`. Those have the texts of each row in turn.
+/// The input `row`, followed by the features of `input_ids` and `attention_mask`, which have the texts of each row in turn.
 fn row_with_texts(graph: &mut Graph, inputs: &[Column], encoder: &TextNetwork) -> OnnxValue {
     let others = Column::before_texts(inputs);
     let [ids, mask] = ["input_ids", "attention_mask"].map(|name| graph.token_input(name));
@@ -307,10 +305,11 @@ fn name_number_outputs(graph: &mut Graph, scale: &NumberScale, outputs: &OnnxVal
             ("Max", least),
             ("Min", most),
         ];
-        let value = steps.into_iter().fold(outputs.clone(), |value, (kind, number)| {
+        let mut value = outputs.clone();
+        for (kind, number) in steps {
             let number = graph.doubles(&[number]);
-            graph.op(kind, &[&value, &number])
-        });
+            value = graph.op(kind, &[&value, &number]);
+        }
         graph.output(name, &value, Number::F64, &[]);
     }
 }

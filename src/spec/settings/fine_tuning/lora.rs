@@ -91,11 +91,12 @@ impl SpecBuilder {
             return (!layers.has_adapters()).then_some("--layers");
         }
         // Without --features, a typed muon has always meant the ResNet.
-        let suits = |optimizer| {
-            optimizer == Optimizer::Adam || optimizer == Optimizer::Muon && self.features.is_some()
-        };
+        let suits = self.optimizer.is_none_or(|optimizer| {
+            optimizer == Optimizer::Adam
+                || (optimizer == Optimizer::Muon && self.features.is_some())
+        });
         let unfit = [
-            ("--optimizer", self.optimizer.is_some_and(|optimizer| !suits(optimizer))),
+            ("--optimizer", !suits),
             ("--head", self.head.is_some_and(|head| head != Head::Linear)),
             ("--wire", self.wire.is_some_and(|wire| wire != Encoding::F32)),
             ("--products", self.products.is_some_and(|products| products != Precision::I8)),

@@ -49,11 +49,14 @@ fn method(pretrained: Pretrained, given: &SpecBuilder) -> Method {
         Some(optimizer) => optimizer == Optimizer::Muon && !given.is_federated(),
         None => defaults.stateless_lora && is_dinov2 && given.factored_moments != Some(true),
     };
-    match pretrained.uses_lora() {
-        true if is_stateless => STATELESS_LORA,
-        true if defaults.short_lora => SHORT_LORA,
-        true => LORA,
-        false => FULL,
+    if !pretrained.uses_lora() {
+        FULL
+    } else if is_stateless {
+        STATELESS_LORA
+    } else if defaults.short_lora {
+        SHORT_LORA
+    } else {
+        LORA
     }
 }
 
@@ -88,15 +91,18 @@ pub(crate) fn tuning_epochs(
 pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
     let side = data.shape().height;
     let is_federated = given.is_federated();
-    let (photos, cues) = match is_federated {
-        true => (FEDERATED_PHOTOS, Cues::default()),
-        false => (data.shape().train, data.cues()),
+    let (photos, cues) = if is_federated {
+        (FEDERATED_PHOTOS, Cues::default())
+    } else {
+        (data.shape().train, data.cues())
     };
     let pretrained = tuned_network(given);
     let method = method(pretrained, given);
     let batch_size = given.batch_size_or((method.batch_size)(photos), photos);
-    let steps = (u64::from(photos) / batch_size.max(1) as u64).max(1);
-    let steps = given.epoch_steps.filter(|_| is_federated).unwrap_or(steps);
+    let steps = match given.epoch_steps {
+        Some(steps) if is_federated => steps,
+        _ => (u64::from(photos) / batch_size.max(1) as u64).max(1),
+    };
     let epochs =
         given.epochs.unwrap_or((method.epochs)(steps.saturating_mul(batch_size as u64), side));
     let may_flip = !cues.handedness && (!is_federated || method.flips_when_federated);
@@ -112,7 +118,7 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
     SpecBuilder {
         tune: Some(true),
         layers: layers((method.groups)(pretrained), side, (method.max_slowdown)(photos, side)),
-        adjust_logits: given.suits_adjustment(data).filter(|_| pretrained.uses_lora()),
+        adjust_logits: (pretrained.uses_lora() && given.suits_adjustment(data)).then_some(true),
         objective: Some(Objective::Softmax),
         epochs: Some(epochs),
         epoch_steps: is_federated.then_some(steps),
