@@ -53,6 +53,7 @@ impl Backlog {
     fn has_work(&self) -> bool {
         self.busy || !self.tasks.is_empty()
     }
+
     /// Queues a write, unless the checkpoint is already stored or queued.
     fn keep(&mut self, checkpoint: Checkpoint, bytes: Bytes) -> bool {
         let hash = checkpoint.blob.hash;

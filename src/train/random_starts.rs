@@ -19,7 +19,7 @@ const MAX_WEIGHTS: usize = 16 << 20;
 pub(crate) struct RandomStarts(Arc<Mutex<BTreeMap<Shard, Option<ShardState>>>>);
 
 impl RandomStarts {
-    /// The kept state, or else the result of `draw`.
+    /// A shard's kept state, or else the result of `draw`.
     pub(crate) fn state(&self, shard: Shard, draw: impl Fn() -> ShardState + Copy) -> ShardState {
         let kept = self.0.lock().get_mut(&shard).map(|kept| kept.get_or_insert_with(draw).clone());
         kept.unwrap_or_else(draw)

@@ -48,7 +48,7 @@ pub(crate) fn check_transformers_folder(folder: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// ffp2p's own model files have a spec, and its exports for timm have ResNet's tensors.
+/// Whether these weights are an earlier export. ffp2p's own model files have a spec, and its exports for timm have ResNet's tensors.
 fn is_export(weights: &Path) -> bool {
     read_header(weights).is_some_and(|header| {
         let metadata = &header["__metadata__"];
@@ -71,7 +71,7 @@ fn read_header(path: &Path) -> Option<Value> {
     serde_json::from_slice(&header).ok()
 }
 
-/// Returns a note on where the export differs from the model.
+/// Writes the folder, and returns a note on where the export differs from the model.
 pub(crate) fn write_transformers(
     folder: &Path,
     spec: &Spec,

@@ -43,7 +43,10 @@ pub(crate) struct Comparison {
 
 /// The tuned model's answers for the held-out photos, and their calibration. `None` until `top` has answered them all.
 pub(in crate::model) fn tuned_trial(spec: &Spec, top: &ShardState) -> Option<(HeldOut, Fit)> {
-    let labels = spec.baseline().filter(|_| spec.target().is_class())?.labels.clone();
+    if !spec.target().is_class() {
+        return None;
+    }
+    let labels = spec.baseline()?.labels.clone();
     let mut logits = spec.network.validation_logits(&top.statistics)?;
     // The last step is filled up with repeated photos.
     logits.slice_axis_inplace(Axis(0), Slice::from(..labels.len()));
@@ -53,7 +56,7 @@ pub(in crate::model) fn tuned_trial(spec: &Spec, top: &ShardState) -> Option<(He
 }
 
 impl Comparison {
-    /// `None` unless both models have answered all held-out photos.
+    /// Compares the models; `None` unless both models have answered all held-out photos.
     pub(crate) fn of(spec: &Spec, top: &ShardState) -> Option<Self> {
         let baseline = spec.baseline()?;
         let photos = baseline.labels.len();

@@ -21,7 +21,7 @@ struct Calibrated {
 }
 
 impl Calibrated {
-    /// `None` until `top` has answered them all.
+    /// Calibrates the run's target; `None` until `top` has answered all held-out samples.
     fn new(spec: &Spec, top: &ShardState) -> Option<Self> {
         let held_out = spec.network.validation(&top.statistics, spec.held_out().len())?;
         let (target, _) = spec.target().calibrated(&held_out)?;

@@ -133,7 +133,7 @@ pub(crate) struct Invitation {
 }
 
 impl Invitation {
-    /// `None` unless the host of an invitation has answered.
+    /// The invitation that a search found; `None` unless the host of an invitation has answered.
     pub(crate) fn of(found: &Found) -> Option<Self> {
         if !is_invitation(found.run) || found.spec != INVITATION_SPEC {
             return None;

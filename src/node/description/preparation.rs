@@ -107,7 +107,7 @@ pub(crate) struct Preparation {
 }
 
 impl Preparation {
-    /// `None` if `id` is that of an ordinary run.
+    /// Reads a peer's announcement; `None` if `id` is that of an ordinary run.
     pub(crate) fn of(
         id: Hash,
         announcer: NodeId,

@@ -13,7 +13,7 @@ const MAX_POLLS: u32 = 4;
 pub(crate) struct Names {
     me: NodeId,
     known: BTreeMap<NodeId, String>,
-    /// Insertion order, for eviction.
+    /// The order in which names were learnt, for eviction.
     order: VecDeque<NodeId>,
     /// The live workers.
     present: BTreeSet<NodeId>,

@@ -58,10 +58,11 @@ fn alone_note(report: &Report, needs_no_invitation: bool) -> Option<Note> {
             }
         });
     }
-    let alone = "this machine trains alone for now";
     if needs_no_invitation {
         return None;
     }
+
+    let alone = "this machine trains alone for now";
     Some(if is_offline(report) {
         Note::new(format!("{alone}; {OFFLINE}"))
             .headline(Topic::Warning, "this machine is offline, so no other can join")

@@ -96,6 +96,7 @@ impl InputCache {
         let cached = match self.table.take() {
             Some(cached) if cached.table.step() == step && cached.bytes == *bytes => cached,
             stale => {
+                // Free the old table before the new one is decoded.
                 drop(stale);
                 let table =
                     checkpoint::decode_table(bytes, schedule.network(), schedule.samples(), step)?;

@@ -76,7 +76,7 @@ impl Speed {
         self.longest_step = self.longest_step.max(seconds);
     }
 
-    /// The time until the next benchmark. Only training puts a benchmark off. A machine without work still rebuilds replicas.
+    /// The time until the next benchmark. Only training puts it off, because a machine without work still rebuilds replicas.
     pub(super) fn until_benchmark(&mut self, now: Instant) -> Duration {
         let due = self.next_benchmark.unwrap_or_else(|| now + self.idle_timeout());
         self.next_benchmark = (due > now).then_some(due);

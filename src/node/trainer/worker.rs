@@ -431,7 +431,6 @@ impl<'a> Worker<'a> {
     /// Recomputes a step's outputs with the weights at the end of its chapter.
     fn refresh(&mut self, at: Step, reads: StepInputs<'_>) -> Reply {
         let Step { shard: id, load, step } = at;
-
         let Some(mut loaded) = self.take(at, |plan, done| plan.can_refresh(id, done, step)) else {
             return at.refused(None);
         };

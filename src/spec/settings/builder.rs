@@ -111,7 +111,7 @@ macro_rules! builder {
                 let mut found = Vec::new();
                 $($($(
                     let needs_pixels: fn(&$type) -> bool = $pixels;
-                    if let Some(value) = self.$name.as_ref().filter(|given| needs_pixels(given)) {
+                    if let Some(value) = &self.$name && needs_pixels(value) {
                         found.push((stringify!($name), as_text!($placeholder, value)));
                     }
                 )?)*)*

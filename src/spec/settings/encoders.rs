@@ -98,7 +98,7 @@ pub(super) fn short_json(record: &impl Serialize) -> serde_json::Value {
     serde_json::to_string(record).and_then(|text| serde_json::from_str(&text)).unwrap_or_default()
 }
 
-/// `None` unless the id has a description within the bounds.
+/// The network that an id describes; `None` unless it has a description within the bounds.
 pub(super) fn described_network(id: &BackboneId) -> Option<Pretrained> {
     Pretrained::from_encoder(Record::deserialize(id.encoder()?).ok()?.description).ok()
 }

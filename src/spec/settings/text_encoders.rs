@@ -48,7 +48,7 @@ pub(crate) fn text_weights(
     file.with_architecture(Some(ARCHITECTURE)).with_encoder(short_json(&record))
 }
 
-/// `None` unless this untrusted id is that of one text encoder within the bounds.
+/// The encoder that an id describes; `None` unless this untrusted id is that of one text encoder within the bounds.
 pub(crate) fn text_description(id: &BackboneId) -> Option<TextDescription> {
     if id.architecture() != Some(ARCHITECTURE) {
         return None;

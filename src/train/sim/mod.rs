@@ -301,7 +301,7 @@ impl Simulation {
         scored_samples(&self.spec, epoch).min(self.test_samples as usize) as u32
     }
 
-    /// Only the first `starting` machines start by themselves.
+    /// The simulator's input. Only the first `starting` machines start by themselves.
     fn scenario(&self, plan: &RunPlan, speeds: &[f64], starting: usize, limit: f64) -> Scenario {
         let weather = self.link.weather();
         let network = &self.spec.network;

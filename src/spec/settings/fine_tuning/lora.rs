@@ -67,7 +67,7 @@ pub(super) fn chapter_steps(
     steps.next_multiple_of(branches.into()).min(steps_per_epoch)
 }
 
-/// `sharing` has the number of branches, unless the run is federated.
+/// The settings of this recipe. `sharing` has the number of branches, unless the run is federated.
 pub(super) fn settings(given: &SpecBuilder, length: Length, sharing: SpecBuilder) -> SpecBuilder {
     let branches = given.branches.or(sharing.branches).unwrap_or(BRANCHES).max(1);
     SpecBuilder {
