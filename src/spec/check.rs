@@ -43,6 +43,7 @@ impl SpecBuilder {
             self.task.map(|typed| name_of(&typed)).unwrap_or_default(),
             Problem::Task,
         )?;
+
         let has_one_target = self.target.is_none() && task == Task::Multilabel;
         require(
             self.label_columns.is_none() || has_one_target,
@@ -50,9 +51,11 @@ impl SpecBuilder {
             &name,
             Problem::SeveralTargets,
         )?;
+
         if task == Task::Classification {
             return Ok(());
         }
+
         let for_classes = [
             ("objective", self.objective == Some(Objective::Goodness)),
             ("classifier", self.classifier == Some(Classifier::Goodness)),
@@ -64,6 +67,7 @@ impl SpecBuilder {
             ("label_smoothing", self.label_smoothing.is_some_and(|share| share != 0.0)),
             ("classes", self.classes.is_some()),
         ];
+
         let typed = self.by_flag();
         for (setting, is_set) in for_classes {
             let value = typed.get(&setting.replace('_', "-")).map_or("", String::as_str);
@@ -89,6 +93,7 @@ impl SpecBuilder {
         spec.check_branches()?;
         let is_trained = spec.classifier.suits(spec.network.objective);
         require(is_trained, "classifier", name_of(&spec.classifier), Problem::NoGoodness)?;
+
         if self.is_federated() {
             spec.check_privacy()?;
             spec.data = data.form(spec.network.classes);
@@ -126,9 +131,11 @@ impl SpecBuilder {
                 Problem::Resolution,
             )?;
         }
+
         if let Some(names) = &self.text {
             require(form.has_texts(), "text", names.join(","), Problem::Ignore)?;
         }
+
         let ignored = self.ignore.as_deref().unwrap_or_default();
         let has_ignored_input = Column::by_source(&form.table)
             .any(|column| ignored.iter().any(|name| name == Column::source(column)));
@@ -148,6 +155,7 @@ impl SpecBuilder {
             &network.layers,
             Problem::NeedsTune,
         )?;
+
         if are_photos {
             let layers = &network.layers;
             let side = spec.form.height;
@@ -158,6 +166,7 @@ impl SpecBuilder {
                 Problem::TunedLayers { side },
             );
         }
+
         if let Some(features) = &self.features {
             require(
                 (*features != Features::None) == has_features,
@@ -166,6 +175,7 @@ impl SpecBuilder {
                 Problem::Features,
             )?;
         }
+
         // Not even a stored spec has these.
         let for_pixels = [
             ("recipe", matches!(self.recipe, Some(Preset::Images | Preset::Paper))),
@@ -192,6 +202,7 @@ impl SpecBuilder {
         let input = fitting.to_string().split(',').next().unwrap_or_default().to_owned();
         let problem = Problem::Input { input, data: spec.data.clone() };
         require(network.layers == fitting, "layers", layers, problem)?;
+
         if let Err(error) = network.check() {
             let setting = setting_of(&error);
             return Err(SpecError {
@@ -200,11 +211,13 @@ impl SpecBuilder {
                 problem: error.into(),
             });
         }
+
         let conflicts = self.keep_brightness == Some(true) && network.contrast_normalization;
         require(!conflicts, "keep_brightness", true, Problem::Brightness)?;
         let side = form.height.min(form.width);
         require(network.shift < side, "shift", network.shift, Problem::Shift { side })?;
         require(network.cutout < side, "cutout", network.cutout, Problem::Cutout { side })?;
+
         let found = spec.shard_count();
         require(found <= MAX_SHARDS, "layers", layers, Problem::Shards { found })?;
         require(weights(network) <= MAX_WEIGHTS, "layers", layers, Problem::Weights)

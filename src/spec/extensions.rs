@@ -348,6 +348,7 @@ impl SpecBuilder {
         let label = if self.label_columns.is_none() { hints.label } else { None };
         let label_columns =
             if is_same_task && self.target.is_none() { hints.label_columns } else { Vec::new() };
+
         Hints {
             task,
             classes: if is_same_task { hints.classes } else { Vec::new() },

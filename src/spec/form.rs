@@ -140,6 +140,7 @@ impl SampleForm {
                 && layers.is_whole_pretrained()
                 && self.is_fine_tuning()
         });
+
         frozen.is_some() == layers.tuning().freezes_weights
             && are_its_weights
             && baseline

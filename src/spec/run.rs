@@ -58,6 +58,7 @@ impl SpecBuilder {
                 settings.first_chapter_steps.filter(|steps| *steps != chapter_steps);
             extensions.extra_lag = settings.extra_lag.filter(|lag| *lag > 0);
         });
+
         // In a tuning, it concerns only the quick model.
         let probe_init =
             settings.probe_init == Some(true) && data.sample_kind() != SampleKind::Photos;
@@ -73,6 +74,7 @@ impl SpecBuilder {
         if may_adjust && settings.adjust_logits == Some(true) {
             spec.network.adjust_logits_for(data.train_split().labels());
         }
+
         spec.check_first_chapter()?;
         spec.check_lag()?;
         spec.check_probe()?;

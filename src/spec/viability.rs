@@ -52,12 +52,14 @@ impl Spec {
             || network.shards().into_iter().any(|shard| network.output(shard).positions() == 1);
         let is_blank = network.batch_size == 1 && network.norm == Norm::Batch && has_single_values;
         require(!is_blank, "batch_size", 1, Problem::BatchOfOne)?;
+
         let inputs = network.layers.map(0).values();
         let is_erased = network.contrast_normalization && inputs <= 2;
         require(!is_erased, "contrast_normalization", "", Problem::FewInputs)?;
         let is_hidden =
             network.label_embedding == LabelEmbedding::Overlay && inputs <= network.classes;
         require(!is_hidden, "label_embedding", "overlay", Problem::HiddenInputs)?;
+
         let needs_label =
             network.objective == Objective::Goodness && self.classifier == Classifier::Goodness;
         require(!needs_label || network.label_strength > 0.0, "label_strength", 0, Problem::NoLabel)
@@ -70,6 +72,7 @@ impl Spec {
         if bytes <= limit {
             return Ok(());
         }
+
         let mut batches = network.shards().into_iter().map(|shard| ff::encoded_len(network, shard));
         if batches.any(|length| length as u64 == bytes) {
             return require(
@@ -79,6 +82,7 @@ impl Spec {
                 Problem::LargeBatch { bytes, limit },
             );
         }
+
         let shards = (network.shards_per_layer + 1..=MAX_SHARDS).find(|shards| {
             let network = NetworkSpec { shards_per_layer: *shards, ..network.clone() };
             let split = Self { network, ..self.clone() };

@@ -120,6 +120,7 @@ pub(crate) fn other_version(store: &Path) -> Option<String> {
         (None, Some(_)) if version.is_some() => "settings that this version cannot read".to_owned(),
         _ => return None,
     };
+
     let version =
         version.map_or("another version of ffp2p".to_owned(), |number| format!("ffp2p {number}"));
     Some(shown(&format!("{version} ({format})")).into_owned())

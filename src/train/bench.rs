@@ -129,6 +129,7 @@ pub fn step(
         products.push(timed(steps, || baseline.run(workers)));
         input.push(timed(steps, || bench.pixels = bench.input().pixels));
     }
+
     let clock = Clocked::new(workers);
     bench.steps(steps, &clock);
     let phases = clock.spent().into_iter().map(|((layer, phase), spent)| PhaseCost {
@@ -136,6 +137,7 @@ pub fn step(
         phase,
         seconds: spent.as_secs_f64() / f64::from(steps),
     });
+
     Ok(StepCost {
         steps,
         step: median(whole),
@@ -181,6 +183,7 @@ pub(crate) fn whole_run(
     while steps.len() < TIMED_STEPS && (steps.len() < 2 || began.elapsed() < LONG_TIMING) {
         steps.push(timed(1, || bench.steps(1, workers)));
     }
+
     let step = median(steps.split_off(1));
     let spec = &run.spec;
     let test = run.data.shape().test as usize;

@@ -67,6 +67,7 @@ fn advice(spec: &NetworkSpec, fault: Fault) -> String {
             suspects.push(Suspect { flag, value, times_default: value / value_in(&default) });
         }
     }
+
     suspects.sort_by(|one, other| other.times_default.total_cmp(&one.times_default));
     let named: Vec<String> = suspects
         .into_iter()

@@ -95,6 +95,7 @@ pub(super) fn needed_alone(Run { spec, data, .. }: &Run, threads: usize, trainin
         (activation_bytes(network), kept_steps),
         (floats(probed, probed + data.shape().values() + network.classes), BATCH_COPIES),
     ]);
+
     sum(&[
         (BASE_BYTES / 2, 1),
         (THREAD_BYTES, threads as u64),

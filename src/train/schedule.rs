@@ -57,6 +57,7 @@ impl Schedule {
                 None => order,
             }
         });
+
         // Without the frozen weights, the first step reports a fault.
         drop(attach_frozen(&run.spec));
         let batch_size = run.spec.network.batch_size as u32;
@@ -102,6 +103,7 @@ impl Schedule {
         if !self.spec.named_settings().probe_init || !network.can_hold_probe() {
             return None;
         }
+
         let blocks =
             Vec::from_iter(backbone.networks().flat_map(|id| pretrained_of(&id).feature_blocks()));
         let mut samples = epoch_order(network.seed, 0, self.data.shape().train);

@@ -39,6 +39,7 @@ impl LastBlockHead {
         {
             return Some(fitted);
         }
+
         Some(Self {
             tensors: has_width(&own, width).then_some(own),
             finding: "their head was not fitted to the model, which needs a machine that has the run's photos in its cache".to_owned(),
@@ -57,6 +58,7 @@ impl LastBlockHead {
             &mut training_batches(network.spec(), photos, &learnt),
             &pool,
         );
+
         let tested = drawn(shape.test, MAX_TESTED);
         let mut test_batches = tested.chunks(BATCH).map(|samples| photos.test_batch(samples, 1));
         let test = DistillationSet::new(network, width, &mut test_batches, &pool);
@@ -69,6 +71,7 @@ impl LastBlockHead {
         {
             tensors.clone_from(own);
         }
+
         let finding = match tested.len() {
             0 => "the run has no test photos to compare them on".to_owned(),
             tested => format!(

@@ -132,6 +132,7 @@ impl FileKind {
                 "a web page has no tokenizer for free text; name an .onnx or .safetensors file, or train with --features none",
             ));
         }
+
         let of_quick = if has_quick_member { spec.quick_backbone() } else { None };
         let networks =
             spec.pretrained_weights().into_iter().chain(of_quick).flat_map(BackboneId::networks);

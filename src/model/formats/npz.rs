@@ -34,6 +34,7 @@ pub(crate) fn write_npz(
         file.write_all(&header("<f4", &tensor.shape))?;
         write_values(&mut file, tensor)?;
     }
+
     for (name, text) in metadata {
         // NumPy has no string type of length 0.
         let kind = format!("|S{}", text.len().max(1));

@@ -33,6 +33,7 @@ pub(crate) fn write_safetensors(
             &format!(r#",{name}:{{"dtype":"F32","shape":{shape},"data_offsets":[{start},{end}]}}"#);
         start = end;
     }
+
     let mut header = (header + "}").into_bytes();
     header.resize(header.len().next_multiple_of(LENGTH), b' ');
     file.write_all(&(header.len() as u64).to_le_bytes())?;

@@ -35,6 +35,7 @@ pub(crate) fn check_transformers_folder(folder: &Path) -> io::Result<()> {
     if folder.exists() && !folder.is_dir() {
         return Err(io::Error::other("--format transformers writes a folder; name a new one"));
     }
+
     // The configurations carry no mark. They belong to the weights, which are written first.
     let marked_by =
         [(WEIGHTS, WEIGHTS), (CLASSIFIER, CLASSIFIER), (CONFIG, WEIGHTS), (PREPROCESSOR, WEIGHTS)];
@@ -95,6 +96,7 @@ pub(crate) fn write_transformers(
             tensor.name.insert_str(0, encoder.family.prefix());
         }
     }
+
     // `AutoModelForImageClassification` can read only the last block, and would make up a head that it does not find.
     let head = LastBlockHead::of(spec, network, encoder.classifier_inputs());
     let caveat = head.as_ref().map(LastBlockHead::caveat);
@@ -107,6 +109,7 @@ pub(crate) fn write_transformers(
             write_published(file, &tensors, metadata)
         })?;
     }
+
     let frame = spec.form.frame().unwrap_or(Frame::TIMM);
     for (name, content) in
         [(CONFIG, config(spec, &encoder)), (PREPROCESSOR, preprocessor(frame, &encoder))]
@@ -127,6 +130,7 @@ fn config(spec: &Spec, encoder: &Encoder) -> Value {
         "image_size": if encoder.family == Family::Dinov2 { encoder.grid * encoder.patch } else { encoder.side },
         "patch_size": encoder.patch,
     });
+
     let architecture = match encoder.family {
         Family::Dinov2 => {
             config["mlp_ratio"] = if encoder.mlp_width.is_multiple_of(encoder.width) {
@@ -143,6 +147,7 @@ fn config(spec: &Spec, encoder: &Encoder) -> Value {
             "SiglipForImageClassification"
         }
     };
+
     let names = spec.form.names(spec.network.classes);
     let groups = (0..spec.network.depth())
         .map(|group| encoder.blocks_of(group, spec.network.layers.tuning()).end);

@@ -93,10 +93,12 @@ pub(crate) fn class_report(
             classes.push(ClassResult { name, found: found.into(), size: size.into() });
         }
     }
+
     // Reversed, so that the first of equal classes is the largest.
     let Some(largest) = classes.iter().rev().max_by_key(|class| class.size) else {
         return Vec::new();
     };
+
     let correct: u64 = classes.iter().map(|class| class.found).sum();
     let total: u64 = classes.iter().map(|class| class.size).sum();
     let accuracy = correct as f64 / total as f64;
@@ -124,6 +126,7 @@ pub(crate) fn class_report(
             Note::detail(message)
         });
     }
+
     let mut missed: Vec<_> = classes.iter().filter(|class| 2 * class.found < class.size).collect();
     // By recall, compared exactly.
     missed.sort_by(|a, b| (a.found * b.size).cmp(&(b.found * a.size)));
@@ -142,6 +145,7 @@ pub(crate) fn class_report(
         let is_telling = missed.iter().any(|class| class.size >= MIN_TELLING);
         notes.push(if is_telling { Note::new(message) } else { Note::detail(message) });
     }
+
     if !untested.is_empty() {
         notes.push(format!(
             "never tested, so the accuracy says nothing about it: {} (add examples, or raise --test-share)",

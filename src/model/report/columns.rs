@@ -34,6 +34,7 @@ pub(crate) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<Stri
     if !(2..=MAX_COLUMNS).contains(&columns.len()) {
         return None;
     }
+
     let rows = data.test_split().first(MAX_ROWS);
     let labels = data.test_split().labels();
     let count = rows.count();
@@ -69,6 +70,7 @@ pub(crate) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<Stri
         let correct = right.count();
         100.0 * correct as f64 / count as f64
     };
+
     let all = accuracy(None);
     let mut lost: Vec<_> =
         columns.into_iter().map(|name| (name, all - accuracy(Some(name)))).collect();

@@ -57,9 +57,11 @@ pub(crate) fn lines(results: &Results, names: &[String]) -> Vec<String> {
             100.0 * share
         ));
     }
+
     if left > 0 {
         all.push(format!("and {left} classes that are recognised better"));
     }
+
     let pairs = results.most_confused(LISTED_PAIRS);
     if results.has_many_classes() && !pairs.is_empty() {
         all.push("most confused:".to_owned());
@@ -86,6 +88,7 @@ pub(crate) fn csv(results: &Results, names: &[String]) -> Vec<u8> {
         }
         return table.finish();
     };
+
     let names = names.iter().map(|name| Spreadsheet::text(name));
     table.row(["class".into()].into_iter().chain(names.clone()));
     for (name, row) in names.zip(matrix) {
@@ -106,6 +109,7 @@ pub(crate) fn svg(results: &Results, names: &[String]) -> String {
             .map(usize::from)
             .collect()
     };
+
     let names: Vec<String> = classes.iter().map(|class| escaped(&names[*class])).collect();
     let longest = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
     let left = LETTER * longest.min(MAX_LETTERS) + 24;
@@ -129,6 +133,7 @@ pub(crate) fn svg(results: &Results, names: &[String]) -> String {
             left - 8
         );
     }
+
     for (row, &class) in classes.iter().enumerate() {
         let all = results.tested(class);
         for (column, &answer) in classes.iter().enumerate() {
@@ -138,6 +143,7 @@ pub(crate) fn svg(results: &Results, names: &[String]) -> String {
             let x = left + CELL * column;
             let y = left + CELL * row;
             let ink = if share > 0.5 { "white" } else { "black" };
+
             // The square root keeps rare mistakes visible.
             let strength = if row == column { share } else { share.sqrt() };
             let _ = write!(
@@ -145,6 +151,7 @@ pub(crate) fn svg(results: &Results, names: &[String]) -> String {
                 "<rect x='{x}' y='{y}' width='{CELL}' height='{CELL}' fill='{colour}' fill-opacity='{strength:.3}' \
                  stroke='#ddd'/>"
             );
+
             if count > 0 {
                 let x = x + CELL / 2;
                 let y = y + CELL / 2 + 5;

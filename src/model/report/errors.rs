@@ -57,6 +57,7 @@ pub(crate) fn largest(
                 (json!(form.joined(&present)), json!(form.joined(&form.answer(outputs))))
             }
         };
+
         named.push(NamedError {
             path: paths.of_test_sample(data, sample, &["test"]),
             label,

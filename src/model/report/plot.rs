@@ -46,6 +46,7 @@ pub(crate) fn svg(name: &str, points: &[[f64; 2]], metrics: &Metrics) -> String 
         TOP + SIDE / 2.0,
         centre = LEFT + SIDE / 2.0,
     );
+
     for tick in ticks(least, most) {
         let _ = write!(
             text,
@@ -58,6 +59,7 @@ pub(crate) fn svg(name: &str, points: &[[f64; 2]], metrics: &Metrics) -> String 
             label = rounded(tick),
         );
     }
+
     let _ = write!(
         text,
         "<path d='M{LEFT} {bottom}L{right} {TOP}' stroke='#555'/><g fill='#1f6fb5' fill-opacity='0.45'>"

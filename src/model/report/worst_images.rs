@@ -43,6 +43,7 @@ pub(crate) fn svg(
     if mistakes.is_empty() {
         let _ = write!(text, "<text x='{}' y='80'>no mistakes</text>", width / 2);
     }
+
     for (at, mistake) in mistakes.iter().enumerate() {
         let x = at % COLUMNS * TILE;
         let y = at / COLUMNS * (TILE + 32) + 8;
@@ -62,6 +63,7 @@ pub(crate) fn svg(
             100.0 * mistake.probability,
             centre = x + TILE / 2,
         );
+
         let path = files.get(at).map_or("", String::as_str);
         let file = path.rsplit(['/', '\\']).next().unwrap_or_default();
         // The end of a name tells photos apart.

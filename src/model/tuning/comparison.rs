@@ -70,6 +70,7 @@ impl Comparison {
                 temperature: 1.0,
             });
         }
+
         let (tuned, fit) = tuned_trial(spec, top)?;
         let quick = quick_trial(spec)?;
         let tuned_percent = if baseline.is_averaged {
@@ -79,6 +80,7 @@ impl Comparison {
         } else {
             0
         };
+
         Some(Self {
             photos,
             correct: Some([quick.correct, tuned.correct()]),
@@ -143,10 +145,12 @@ impl fmt::Display for Comparison {
                 "the result is the mean of both models, in which the tuned one counts {percent} %"
             ),
         };
+
         let photos = counted(self.photos, "validation photo");
         let Some([quick_correct, tuned_correct]) = self.correct else {
             return write!(f, "{result}, by their errors on {photos}");
         };
+
         write!(
             f,
             "{result}: of {photos}, tuned got {tuned_correct} right and quick {quick_correct}"

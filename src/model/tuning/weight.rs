@@ -56,6 +56,7 @@ pub(super) fn least_squares_percent(
         differences += difference * difference;
         errors += error * error;
     }
+
     let prior = errors / truth.len() as f64 / (PRIOR_DEVIATION * PRIOR_DEVIATION)
         + PRIOR_SHARE * differences;
     let weight = 0.5 + along / (differences + prior).max(f64::MIN_POSITIVE);

@@ -75,6 +75,7 @@ impl BlobStore {
         let own = Arc::clone(&shared);
         let file = Arc::clone(&spill);
         let thread = std::thread::spawn(move || own.spill(&file));
+
         Self {
             shared,
             spill: Some(spill),
@@ -157,6 +158,7 @@ impl BlobStore {
             Location::Lost(size) => (None, *size),
         };
         let is_public = blob.is_public;
+
         // Hold the lock, so that the extent is not reused during the read.
         let read = extent.and_then(|extent| logged(hash, self.spill.as_ref()?.read(extent)));
         drop(blobs);
@@ -169,6 +171,7 @@ impl BlobStore {
             tracing::warn!(%hash, "a blob could not be read back");
             self.shared.blobs.lock().lose(hash, extent);
         }
+
         let folder = self.folder.as_ref();
         let saved = folder.and_then(|folder| read_blob(folder, *hash, size).ok().flatten());
         if let Some(bytes) = &saved {

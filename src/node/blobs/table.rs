@@ -93,6 +93,7 @@ impl Blobs {
             is_public = blob.is_public;
             self.remove(&hash);
         }
+
         self.count += 1;
         self.bytes += bytes.len() as u64;
         let place = if is_public { self.count } else { u64::MAX - self.count };
@@ -164,6 +165,7 @@ impl Shared {
             if blobs.closed {
                 return;
             }
+
             let Some(mut eviction) = blobs.next_to_spill() else { return };
             drop(blobs);
             let written = spill.write(&mut eviction.extent, &eviction.bytes);

@@ -74,6 +74,7 @@ pub(crate) fn difference(theirs: Side<'_>, ours: Side<'_>) -> String {
             causes.push(describe((other, own)));
         }
     }
+
     if other_data && theirs.is_private() == ours.is_private() {
         let same_flags = typed(&there).eq(typed(&here));
         let prefix = if same_flags { "same flags, other data" } else { "other data" };
@@ -93,14 +94,17 @@ pub(crate) fn difference(theirs: Side<'_>, ours: Side<'_>) -> String {
             causes.extend(one_sided.map(|setting| format!("{setting} is given only {place}")));
         }
     }
+
     if causes.is_empty() {
         // The peer may have described its data incorrectly.
         causes.extend(differing.map(describe));
     }
+
     let mut text = causes.join("; ");
     if theirs.has_private_names(ours) && !theirs.spec.has_classes_of(ours.spec) {
         return text + ". A machine can join a federated run only if that has all its classes";
     }
+
     let advice =
         join_by_id(theirs, ours).unwrap_or_else(|| join_by_flags(&there, &here, theirs, ours));
     if !advice.is_empty() {
@@ -133,6 +137,7 @@ fn data_difference(theirs: Side<'_>, ours: Side<'_>) -> String {
     let (Some(there), Some(here)) = (theirs.data, ours.data) else {
         return format!("{} there, {} here", kind_of(&theirs.spec.data), kind_of(&ours.spec.data));
     };
+
     let their_names = &theirs.spec.form.classes;
     let our_names = &ours.spec.form.classes;
     if same_kind && their_names != our_names {
@@ -143,6 +148,7 @@ fn data_difference(theirs: Side<'_>, ours: Side<'_>) -> String {
     if !same_kind || there.form != here.form || there.classes != here.classes {
         return format!("{} there; {} here", in_words(there), in_words(here));
     }
+
     let noun = noun(there);
     match (there.samples, here.samples) {
         (Some((train, test)), Some((our_train, our_test))) => {
@@ -212,6 +218,7 @@ fn join_by_flags(there: &[Setting], here: &[Setting], theirs: Side<'_>, ours: Si
             None => parts.push("with the same data as there".to_owned()),
         }
     }
+
     if !with.is_empty() {
         parts.insert(0, format!("with {}", with.join(" ")));
     }

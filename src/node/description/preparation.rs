@@ -118,6 +118,7 @@ impl Preparation {
         if !is_preparation(id) {
             return None;
         }
+
         Some(Self {
             id,
             name: about.and_then(|about| about.run.clone()),

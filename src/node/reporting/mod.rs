@@ -225,6 +225,7 @@ impl Reporter {
         for peer in self.names.overdue() {
             self.sink.on_event(&self.peer_event(peer, "joined"));
         }
+
         self.pauses(snapshot);
         let shards: Vec<u64> = snapshot.shards.iter().map(|shard| shard.done).collect();
         let peers = snapshot.peers.iter().filter(|peer| peer.role == Role::Worker).count();
@@ -232,12 +233,14 @@ impl Reporter {
         if self.is_complete {
             return ffp2p_net::Progress { permille: 1000, workers, millisteps: 0 };
         }
+
         self.effort.progress(&shards, self.started.elapsed());
         self.takeovers(snapshot);
         self.audits(snapshot);
         let steps_per_second = self.rate.report(&shards);
         let all = (self.spec.network.steps * shards.len() as u64).max(1);
         let permille = (shards.iter().sum::<u64>() * 1000 / all).min(1000) as u16;
+
         let owners = snapshot.shards.iter().map(|shard| match shard.owner {
             Some((owner, _)) => (owner.to_string(), self.names.of(owner)),
             None => (String::new(), String::new()),
@@ -275,10 +278,12 @@ impl Reporter {
         if let Some(count) = self.own_steps.get_mut(usize::from(shard.0)) {
             *count += 1;
         }
+
         if !std::mem::replace(&mut self.has_trained, true) {
             let seconds = self.started.elapsed().as_secs_f64();
             self.sink.on_event(&Event::Training { shard: shard.0, step, seconds });
         }
+
         let is_model = usize::from(shard.0) < self.spec.network.shards().len();
         if is_model && self.loads.insert(shard, load) != Some(load) {
             self.sink.on_event(&Event::Taken { shard: shard.0, step });
@@ -350,6 +355,7 @@ impl Reporter {
                 awaited,
             });
         }
+
         self.sink.on_event(&Event::Done {
             model: model.to_string(),
             seconds: self.started.elapsed().as_secs_f64(),
@@ -395,6 +401,7 @@ impl Reporter {
         if !std::mem::take(&mut self.had_peers) {
             return;
         }
+
         // Scripts for 0.2.0 expect this event, and the nodes of one `up` may have checked nothing.
         if let Some(own) = snapshot.peers.first()
             && own.audits == Audits::default()
@@ -402,6 +409,7 @@ impl Reporter {
             let peer = own.id.to_string();
             self.sink.on_event(&Event::Audits { peer, checked: 0, unchecked: 0, probed: 0 });
         }
+
         let message = if snapshot.peers.first().is_some_and(|own| own.audits.last) {
             "the last chapter was checked here by training it again"
         } else if self.plan.is_private() {

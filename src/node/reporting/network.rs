@@ -58,6 +58,7 @@ fn alone_note(report: &Report, needs_no_invitation: bool) -> Option<Note> {
             }
         });
     }
+
     if needs_no_invitation {
         return None;
     }

@@ -85,12 +85,14 @@ impl Takeovers {
             if from == Some(lease.owner) {
                 continue;
             }
+
             let from = from.map(|from| (from, self.reason(from).or_else(|| why(from))));
             waiting.polls += 1;
             if matches!(from, Some((_, None))) && waiting.polls < MAX_POLLS {
                 self.waiting.insert(shard, waiting);
                 continue;
             }
+
             match due.iter_mut().find(|other| other.by == lease.owner && other.from == from) {
                 Some(same) => same.shards.push((shard, lease.term)),
                 None => {

@@ -126,8 +126,10 @@ impl ComputeGate {
         }
         turns.is_training = true;
         drop(turns);
+
         let begin = Instant::now();
         let made = work();
+
         let mut turns = self.turns.lock();
         turns.is_training = false;
         turns.account.switch(Activity::Waiting, Instant::now());

@@ -51,6 +51,7 @@ pub(super) fn merge<'a>(
         let changes: Vec<_> = parts.changes.iter().map(|change| &change[..]).zip(ends).collect();
         means = vec![cell(last).mean(&changes).map_err(|error| parts.blame(error, 0))?.into()];
     }
+
     let mut state = parts.start.cloned().unwrap_or_else(|| schedule.first_checkpoint(shard));
     for (chapter, (at, mean)) in (plan.chapter_of(parts.from)..).zip(means.iter().enumerate()) {
         let next = cell(chapter).apply(&state, mean, plan.branches_of(chapter));

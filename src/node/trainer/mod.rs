@@ -71,6 +71,7 @@ impl Trainer {
             // Fails if the node has stopped waiting.
             let _ = end.send(());
         };
+
         std::thread::Builder::new().name("train".to_owned()).spawn(work)?;
         Ok(Self { commands: Some(commands), ended: Some(ended), gate })
     }

@@ -98,6 +98,7 @@ impl Speed {
         if self.steps < STEPS || self.seconds <= 0.0 {
             return None;
         }
+
         let count = self.measured.saturating_add(1);
         let equal_share = 1.0 / f64::from(count);
         if equal_share < SHARE && self.seconds < MIN_SECONDS {
@@ -121,6 +122,7 @@ impl Speed {
         let spec = &shortened(spec, shard);
         let mut state = ShardState::init(spec, shard);
         let step = synthetic_step(spec, shard);
+
         // Warm up: the first use of memory is slow.
         step(&mut state, buffers, workers);
 
@@ -195,6 +197,7 @@ fn synthetic_step(spec: &NetworkSpec, shard: Shard) -> Step {
             buffers.give(made.states);
         });
     }
+
     let states = numbers(spec.objective.passes() * batch, spec.input_width(shard));
     let logits = Array2::zeros((batch, spec.output_logits()));
     let input = Activations { states, logits };

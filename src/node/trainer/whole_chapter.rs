@@ -40,6 +40,7 @@ impl ChapterTrainer {
         if !is_loaded && self.sequential.resume(starts) != plan.chapter_start(chapter) {
             return None;
         }
+
         let network = schedule.network();
         let macs =
             Vec::from_iter(network.shards().into_iter().map(|shard| network.step_macs(shard)));
@@ -60,6 +61,7 @@ impl ChapterTrainer {
             began = Instant::now();
             true
         };
+
         let losses = self.sequential.chapter_while(chapter, workers, &mut time_step).ok()??;
         let ends = self.sequential.checkpoints();
         self.state.extend(ends.iter().map(|(end, _)| end.blob.hash));

@@ -97,6 +97,7 @@ impl<'a> Worker<'a> {
         let shards = BTreeMap::new();
         let cache = InputCache::default();
         let salt = RandomState::new().hash_one(());
+
         Self {
             schedule,
             plan,
@@ -128,11 +129,13 @@ impl<'a> Worker<'a> {
                 Err(RecvTimeoutError::Timeout) => (None, Some(gate.train(|| self.benchmark()))),
                 Err(RecvTimeoutError::Disconnected) => return,
             };
+
             // The first step is reported at once: it marks the start of training.
             let is_step = matches!(answer, Some(Reply::Trained { checkpoint: None, .. }));
             let can_wait = is_step && std::mem::replace(&mut has_stepped, true);
             replies.extend(answer.into_iter().chain(speed.map(Reply::Speed)));
             waiting.extend(queue.try_iter().take(LOOKAHEAD - waiting.len()));
+
             // Waking the node's loop after each short step would cost 3 % of the time.
             let steps =
                 waiting.iter().filter(|command| matches!(command, Command::Train { .. })).count();
@@ -155,6 +158,7 @@ impl<'a> Worker<'a> {
             let schedule = &mut self.schedule;
             drop(self.gate.train(move || schedule.first_state(shard)));
         }
+
         let timeout = self.speed.until_benchmark(Instant::now());
         let received = self.gate.idle(|| queue.recv_timeout(timeout));
         // A node without work may never load the checkpoint that releases them.
@@ -184,6 +188,7 @@ impl<'a> Worker<'a> {
             Command::Train { .. } | Command::Refresh { .. } | Command::Chapter { .. }
         );
         self.gate.set_activity(if trains { Activity::Training } else { Activity::Merging });
+
         match command {
             Command::Load { shard, load, step, begin, checkpoint } => {
                 Some(self.load(Step { shard, load, step }, begin, checkpoint))
@@ -242,11 +247,13 @@ impl<'a> Worker<'a> {
                 begin..begin + self.plan.chapter_steps.div_ceil(self.plan.branches.into()),
             );
         }
+
         let spec = self.schedule.network();
         // By then the short chapters are over, too, and usually their checks.
         if step >= self.plan.chapter_steps && shard == spec.top_shard() {
             self.schedule.random_starts().release();
         }
+
         let state = match (bytes, spec.feedback_shard() == Some(shard)) {
             (None, false) => Ok(State::Shard(Box::new(self.schedule.first_state(shard)))),
             (None, true) => Ok(State::Feedback(self.schedule.first_table())),
@@ -257,6 +264,7 @@ impl<'a> Worker<'a> {
                 checkpoint::decode_table(&bytes, spec, samples, step).map(State::Feedback)
             }
         };
+
         self.shards.remove(&id);
         let ok = match state {
             Ok(state) => {
@@ -291,6 +299,7 @@ impl<'a> Worker<'a> {
         let Some(mut loaded) = self.take(at, |plan, done| plan.can_train(id, done, step)) else {
             return at.refused(None);
         };
+
         let shard = self.by_id[usize::from(id.0)];
         let begin = Instant::now();
         let done = match self.step(shard, &mut loaded, step, reads, checkpoint) {
@@ -306,6 +315,7 @@ impl<'a> Worker<'a> {
             Err(StepError::Unreadable(error)) => at.refused(self.bad(&error, shard, reads)),
             Err(StepError::Fault(fault)) => self.diverged(shard, step, fault, at.refused(None)),
         };
+
         if !(checkpoint && is_last_use(&self.plan)) {
             self.shards.insert(id, loaded);
         }
@@ -351,6 +361,7 @@ impl<'a> Worker<'a> {
                 None
             }
         };
+
         if !checkpoint {
             return Ok(StepResult { outputs, checkpoint: None });
         }
@@ -381,6 +392,7 @@ impl<'a> Worker<'a> {
                 self.gate.pool(),
             ));
         }
+
         let labels = self.schedule.classes(step);
         let outputs = self.schedule.outputs(step);
         let spec = self.schedule.network();
@@ -434,6 +446,7 @@ impl<'a> Worker<'a> {
         let Some(mut loaded) = self.take(at, |plan, done| plan.can_refresh(id, done, step)) else {
             return at.refused(None);
         };
+
         let shard = self.by_id[usize::from(id.0)];
         let done = match self.forward(shard, &mut loaded.state, step, reads) {
             Ok(Some(outputs)) => match outputs.fault().or(self.schedule.fault()) {

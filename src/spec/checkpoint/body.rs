@@ -142,6 +142,7 @@ impl Reader<'_> {
             }
             parameters.push(parameter);
         }
+
         let statistics = self.rows(self.body.statistics(), true)?;
         if spec.variances(shard).any(|at| statistics[at] < 0.0) {
             return Err(CheckpointError::Number);

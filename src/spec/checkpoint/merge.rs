@@ -52,6 +52,7 @@ impl Cell<'_> {
             let body = change_body(bytes, spec, shard, *step, end);
             bodies.push(body.map_err(|error| MergeError::Change(at, error))?);
         }
+
         // In the mean, a negative variance could no longer be traced to its branch.
         let statistics = spec.statistics(shard);
         let negative = bodies.iter().position(|body| {
@@ -61,6 +62,7 @@ impl Cell<'_> {
         if let Some(at) = negative {
             return Err(MergeError::Change(at, CheckpointError::Number));
         }
+
         let layout = Body::of_change(spec, shard, end);
         let mut bytes = change_head(spec, shard, end, end);
         bytes.reserve_exact(layout.len());
@@ -103,6 +105,7 @@ impl Cell<'_> {
                 None => Ok(encode(&state, spec, shard)),
             };
         }
+
         let before = Body::of_checkpoint(spec, shard, first);
         let after = Body::of_checkpoint(spec, shard, end);
         let read = check_header(start, &header(spec, shard, first));
@@ -125,6 +128,7 @@ impl Cell<'_> {
             }
             applying.start = &applying.start[old.iter().map(RowFormat::bytes).sum()..];
         }
+
         applying.moments(&[layout.statistics()])?;
         if spec.variances(shard).any(|at| applying.row[at] < 0.0) {
             return Err(bad_mean(CheckpointError::Number));
@@ -162,6 +166,7 @@ impl Applying<'_> {
             } else {
                 Delta::add_row(old, row);
             }
+
             fits &= RowKind::Signed.allows(old);
             Delta::F32.put_row(old, RowKind::Signed, to);
             if let Some(share) = share {

@@ -47,6 +47,7 @@ impl SpecBuilder {
         if let Some(tuned) = self.tuned {
             network.layers = network.layers.with_pretrained(tuned);
         }
+
         // Commands of earlier versions that spell out every setting must still name the same run.
         let is_plain = self.recipe == Some(crate::spec::Preset::Digits) && self.tune != Some(true);
         let is_dense = !network.layers.is_convolutional();
@@ -59,6 +60,7 @@ impl SpecBuilder {
         if self.epoch_steps.is_none() && !self.is_federated() {
             network.steps_per_epoch = u64::from(samples) / batch_size;
         }
+
         let epochs = self.epochs.unwrap_or(DEFAULT.epochs);
         network.steps = epochs.saturating_mul(network.steps_per_epoch);
         let chapter_steps = self
@@ -80,6 +82,7 @@ impl SpecBuilder {
                 delta = Delta::U4;
             }
         }
+
         network.branches = self.branches.unwrap_or(branches);
         network.delta = self.delta.unwrap_or(delta);
         network.lr = self.lr.unwrap_or(network.lr * network.lr_scale(network.branches));

@@ -66,11 +66,13 @@ pub(super) fn tables(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
         let label_embedding = Some(LabelEmbedding::Append);
         return SpecBuilder { label_embedding, ..SpecBuilder::default() };
     }
+
     let layers = [&[shape.values()][..], &TABLE_LAYERS].concat().into();
     let is_adam = given.optimizer.is_none_or(|optimizer| optimizer == Optimizer::Adam);
     let is_small = given.is_federated() || shape.train < MANY_ROWS;
     let usual = if is_small { 32 } else { 128 };
     let batch_size = given.batch_size_or(usual, shape.train);
+
     SpecBuilder {
         layers: Some(layers),
         objective: Some(Objective::Softmax),
@@ -109,6 +111,7 @@ pub(super) fn with_texts(given: &SpecBuilder, data: &Data) -> SpecBuilder {
     if given.objective == Some(Objective::Goodness) {
         return usual;
     }
+
     let batch_size = given.batch_size_or(TEXT_BATCH, shape.train);
     let units = given.shards.and_then(|shards| FEATURE_UNITS.checked_next_multiple_of(shards));
     SpecBuilder {
@@ -156,6 +159,7 @@ pub(super) fn paper(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
         && !given.is_federated();
     let lags =
         is_adaptive && given.negatives.is_none_or(|negatives| negatives == Negatives::Adaptive);
+
     SpecBuilder {
         layers: Some(layers),
         shards: halves.then_some(shards.into()),
@@ -184,6 +188,7 @@ pub(super) fn for_features(given: &SpecBuilder, data: &Data, backbone: &Backbone
         contrast_normalization: Some(true),
         ..SpecBuilder::default()
     };
+
     if wants_goodness(given) {
         let adam_rate = (given.optimizer == Some(Optimizer::Adam)).then_some(ADAM_RATE);
         return SpecBuilder {
@@ -195,6 +200,7 @@ pub(super) fn for_features(given: &SpecBuilder, data: &Data, backbone: &Backbone
             ..common
         };
     }
+
     // The features of the lower stages vary little around their means, which batch normalisation removes.
     let has_stages = backbone.side().is_some() && batch_size > 1;
     let norm =
@@ -212,6 +218,7 @@ pub(super) fn for_features(given: &SpecBuilder, data: &Data, backbone: &Backbone
         && given.shards.is_none_or(|shards| shards == 1)
         && given.norm != Some(Norm::Rms)
         && given.head.is_none_or(|head| head == Head::Linear);
+
     let needed = (shape.train as usize).div_ceil(LinearProbe::MAX_SAMPLES);
     let may_have_several = given.resolved_defaults().photos.several_probe_fits
         && rarest_class_size(data) >= needed * MIN_CLASS_SAMPLES_PER_FIT;
@@ -220,10 +227,12 @@ pub(super) fn for_features(given: &SpecBuilder, data: &Data, backbone: &Backbone
     } else {
         1
     });
+
     // A probe that misses samples is a worse start than none.
     if !given.probe_init.unwrap_or(has_usual_layer && fits >= needed) {
         return from_random;
     }
+
     let of_probe = SpecBuilder {
         probe_fits: (fits > 1).then_some(fits),
         epochs: (data.task() == Task::Regression).then_some(REGRESSION_PROBE_EPOCHS),

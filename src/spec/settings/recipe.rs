@@ -78,10 +78,12 @@ fn convolutions(shape: &Shape, filters: usize, pairs: bool) -> Architecture {
         }
         map.height.min(map.width)
     };
+
     let mut side = shape.height.min(shape.columns());
     while side > LARGE_SIDE {
         side = layer(filters / 2, true);
     }
+
     let last = filters * if shape.classes > MANY_CLASSES { 8 } else { 4 };
     for channels in [filters, last] {
         layer(channels, true);
@@ -141,6 +143,7 @@ fn images(given: &SpecBuilder, shape: &Shape, cues: Cues, effort: Effort) -> Spe
     let usual = (IMAGE_BATCH / usize::from(branches.max(1))).max(LEAST_IMAGE_BATCH);
     let batch_size = given.batch_size_or(usual, shape.train);
     let steps = effort.samples / batch_size.max(1) as u64;
+
     SpecBuilder {
         // Mirrored and shifted views help only a network that was trained on such images.
         views: (flips && is_convolutional).then_some(if shift == 0 { 2 } else { 6 }),
@@ -193,6 +196,7 @@ impl SpecBuilder {
         if let Some(recipe) = self.recipe.or((!data.table().is_empty()).then_some(Preset::Tables)) {
             return recipe.settings(self, data).except(self);
         }
+
         if let Some(backbone) = data.backbone() {
             let chosen = for_features(self, data, backbone);
             let is_default =
@@ -206,6 +210,7 @@ impl SpecBuilder {
             }
             .except(self);
         }
+
         let allows_recipe = self
             .layers
             .as_ref()
@@ -216,10 +221,12 @@ impl SpecBuilder {
         {
             return Self::default();
         }
+
         let chosen = Preset::Images.settings(self, data).except(self);
         if data.task() != Task::Classification {
             return chosen;
         }
+
         let conflicts = self.clone().or(chosen.clone()).build_without_recipe(data).is_err()
             && self.build_without_recipe(data).is_ok();
         if conflicts { Self::default() } else { chosen }

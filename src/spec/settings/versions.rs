@@ -143,6 +143,7 @@ impl SpecBuilder {
             && self.features.is_some()
             && self.layers.is_some()
             && self.recipe == Some(Preset::Digits);
+
         // Earlier versions refused this share, so there is no id to keep.
         if self.split == Some(SplitRule::Stable) || reading.test_share == Some(0.0) {
             SplitPlan::default()

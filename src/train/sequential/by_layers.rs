@@ -59,6 +59,7 @@ impl ByLayers<'_> {
         if !spec.is_merged() {
             return Some((self.branch(spec, layers, self.steps())?, Vec::new()));
         }
+
         let mut branches = Vec::new();
         let count = plan.branches_of(self.chapter);
         for number in 0..count {
@@ -69,6 +70,7 @@ impl ByLayers<'_> {
             };
             branches.push(Branch { changes, end: steps.end });
         }
+
         let mut ends = Vec::new();
         for (at, shard) in
             spec.shards().into_iter().take(layers * spec.shards_per_layer).enumerate()
@@ -157,6 +159,7 @@ impl ByLayers<'_> {
             if !(self.proceed)() {
                 return None;
             }
+
             let buffers = &mut (self.buffers)();
             let (outputs, report) = if shard.layer == 0 {
                 let input = self.schedule.batch(step, None, Default::default());
@@ -173,6 +176,7 @@ impl ByLayers<'_> {
                     self.workers,
                 )
             };
+
             if report.fault.or(self.schedule.fault()).is_some() {
                 return None;
             }

@@ -225,6 +225,7 @@ impl Sequential {
                 drop(self.network.replace_shards(starts));
                 return Ok(false);
             }
+
             self.next_turn();
             self.check_states(part.end)?;
             let ends = self.network.replace_shards(Vec::new());
@@ -240,6 +241,7 @@ impl Sequential {
                 }
             }
         }
+
         let merged = starts
             .iter()
             .zip(means)
@@ -327,10 +329,12 @@ impl Sequential {
                     return Ok(false);
                 }
             }
+
             let is_read = layer + 1 < self.spec.network.depth() || self.table.is_some();
             if !is_read {
                 break;
             }
+
             let mut outputs = Vec::new();
             for (at, step) in steps.clone().enumerate() {
                 let shards = self.on_input(layer, step, below.get(at), |network, below| {
@@ -342,6 +346,7 @@ impl Sequential {
             }
             below = outputs;
         }
+
         if self.table.is_some() {
             for (at, step) in steps.enumerate() {
                 let depth = self.spec.network.depth();
@@ -422,6 +427,7 @@ impl Sequential {
         for (id, (shard, state)) in self.plan.model_shards().zip(states) {
             checkpoints.push(made(id, step, checkpoint::encode(state, network, shard)));
         }
+
         if let Some(id) = self.plan.feedback_shard() {
             let tables = self.table.iter().chain(&self.tables);
             let tables: BTreeMap<u64, _> = tables.map(|table| (table.step(), table)).collect();
@@ -448,11 +454,13 @@ impl Sequential {
         if step > self.spec.network.steps || !self.can_resume_at(step) {
             return None;
         }
+
         let network = &self.spec.network;
         let mut states = Vec::new();
         for (id, shard) in self.plan.model_shards().zip(network.shards()) {
             states.push(checkpoint::decode(stored.get(&(id, step))?, network, shard, step).ok()?);
         }
+
         let shards = Network::from_shards(network.clone(), states).ok()?;
         let (table, tables) = match self.plan.feedback_shard() {
             Some(shard) => self.tables_at(shard, step, stored)?,

@@ -26,6 +26,7 @@ impl Churn {
         if self.per_hour <= 0.0 {
             return Vec::new();
         }
+
         let mut faults = Vec::new();
         for machine in 0..machines {
             let rng = &mut Rng::new(seed, &format!("crashes {machine}"));

@@ -184,6 +184,7 @@ impl CostModel {
         // A layer's shards that do a step one after the other decode what they read once. Where a shard
         // does a whole chapter before the next one does, each decodes all of it.
         let batches = if plan.is_by_chapter() { network.shards_per_layer as f64 } else { 1.0 };
+
         let local = if plan.is_by_chapter() { LOCAL } else { 1.0 };
         let exchanging = |shard: Shard| {
             let below = shard.layer.checked_sub(1).map(|layer| Shard { layer, index: 0 });
@@ -192,6 +193,7 @@ impl CostModel {
             let made = if plan.readers(id).is_empty() { 0.0 } else { megabytes(shard) };
             local * (self.handling + self.encoding * made + self.decoding * read)
         };
+
         let refreshing = |shard: Shard| {
             let forward = 2.0 * network.product_macs(shard) as f64 / 1e9;
             let passes = if shard.layer == 0 { 1 } else { network.objective.passes() };
@@ -205,6 +207,7 @@ impl CostModel {
             let layers = (0..network.depth()).map(|layer| Shard { layer, index: 0 });
             layers.map(|shard| kilomacs(work(shard))).chain([kilomacs(feedback)]).collect()
         };
+
         Costs {
             train: list(&|shard| self.step(network, shard) + exchanging(shard), top),
             refresh: list(&refreshing, 0.0),

@@ -79,6 +79,7 @@ impl FromStr for Link {
         if text == "wifi" {
             return Ok(Self::WIFI);
         }
+
         let parts: Result<Vec<f64>, _> = text.split('/').map(f64::from_str).collect();
         let link = match parts.as_deref() {
             Ok(&[mbit, ms]) => Self { mbit, ms, loss: 0.0 },

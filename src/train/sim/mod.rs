@@ -204,21 +204,26 @@ impl Simulation {
         let mut plan = whole.clone();
         plan.steps = steps;
         let limit = 60.0 + STALL_FACTOR * self.alone(steps, slowest);
+
         // On Wi-Fi, further helpers come only while each gets work.
         let mut waiting = Vec::new();
         if medium == Medium::Shared && !whole.is_private() && self.joins.is_none() {
             waiting.extend(1 + usize::from(SPARE_WORKERS)..speeds.len());
         }
+
         let scenario = self.scenario(&plan, &speeds, speeds.len() - waiting.len(), limit);
         let mut world = World::with_plan(scenario, plan.clone(), None);
         if medium == Medium::Shared {
             world = world.with_shared_medium().with_waiting(&waiting, useful as u16);
         }
+
         let forecast = world.forecast((limit * 1e3) as u64)?;
+
         let steady = Steady::of(&forecast, &plan);
         let rest = (whole.steps - steps) as f64 * steady.seconds + self.longer_last_score(&speeds);
         let epoch = whole.epoch_steps as f64;
         let machines_us = forecast.took_us as f64 * speeds.len() as f64;
+
         Ok(Prediction {
             nodes,
             busy: forecast.busy,
@@ -257,6 +262,7 @@ impl Simulation {
         let seconds = self.alone(plan.chapter_steps, speeds[0]) / run_ceiling(plan, speeds);
         let interval = self.config.heartbeat_interval_ms(speeds.len() - 1) as f64;
         let beats = seconds * 1e3 / interval * nodes * nodes;
+
         // A shard's batches go to each reader elsewhere: announced, requested, sent, read.
         let readers = if plan.is_by_chapter() { 0.0 } else { (nodes - 1.0).min(shards) };
         let steps = plan.shard_count() as f64 * plan.chapter_steps as f64 * (1.0 + 5.0 * readers);
@@ -315,6 +321,7 @@ impl Simulation {
                 .chain([table])
                 .collect()
         };
+
         let changes: Vec<u64> =
             layers(network).map(|shard| checkpoint::change_len(network, shard) as u64).collect();
         let machines =
@@ -326,6 +333,7 @@ impl Simulation {
             };
             (when, Fault::Start { machine, disk: false })
         });
+
         let crashes = self.churn.schedule(self.seed, starting, limit);
         Scenario {
             mathematics: Rc::new(Shapes::new(
@@ -362,6 +370,7 @@ impl Steady {
             let most = forecast.bytes.iter().max().copied().unwrap_or(0);
             return Self { seconds: forecast.took_us as f64 / 1e6 / all, bytes: most as f64 / all };
         };
+
         let steps = all * (STEADY_UNTIL - STEADY_FROM) as f64 / 100.0;
         let passed = from.bytes.iter().zip(&until.bytes).map(|(from, until)| until - from);
         Self {
@@ -464,6 +473,7 @@ impl Newcomer {
         if from < 0.0 {
             return None;
         }
+
         let speed = |from: f64, until: f64| {
             (parts_done(&times, until) - parts_done(&times, from)) / (until - from)
         };

@@ -108,6 +108,7 @@ impl Start {
         let width = feature_count(backbone) as f64;
         let profiled = learnt.min(OodDetector::MAX_COMPUTED_PHOTOS as f64);
         let weights = backbone.networks().map(size).sum();
+
         Self {
             features: photos * gflop(backbone),
             feature_bytes: photos * feature_traffic(backbone),
@@ -134,6 +135,7 @@ impl Start {
         };
         let epochs = simulation.spec.epochs as f64;
         let bytes = 1e6 * run.megabytes * epochs * run.busy as f64 / 2.0;
+
         // In each epoch it reads its share of the photos. A block may hold parts of two.
         let unread = (1.0 - 1.0 / run.busy.max(1) as f64).powf(2.0 * epochs);
         let training = Training {

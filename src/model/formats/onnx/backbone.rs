@@ -38,6 +38,7 @@ pub(super) fn features(
             id.is_last_stage_only(),
         ));
     }
+
     let scaled =
         graph.op_with("Concat", &each.iter().collect::<Vec<_>>(), [("axis", Attribute::Int(1))]);
     as_bytes(graph, &scaled)
@@ -88,6 +89,7 @@ fn weights(graph: &mut Graph, frame: Frame, length: &OnnxValue, short: &OnnxValu
     let centres = graph.floats(&[frame.side(), 1], &centres);
     let centres = graph.op("Add", &[&centres, &offset]);
     let centres = graph.op("Mul", &[&centres, &scale]);
+
     let first = graph.number(0.5);
     let end = graph.op("Squeeze", &[&length]);
     let step = graph.number(1.0);
@@ -96,6 +98,7 @@ fn weights(graph: &mut Graph, frame: Frame, length: &OnnxValue, short: &OnnxValu
     let distances = graph.op("Abs", &[&distances]);
     let width = graph.scalar_op("Max", &scale, 1.0);
     let distances = graph.op("Div", &[&distances, &width]);
+
     // Each piece of the cubic kernel is zero at the ends of its range, so clipping selects the right one.
     let near = polynomial(graph, &distances, [0.0, 1.0], [1.5, -2.5, 0.0, 1.0]);
     let far = polynomial(graph, &distances, [1.0, 2.0], [-0.5, 2.5, -4.0, 2.0]);

@@ -46,6 +46,7 @@ impl OnnxGraph for Graph {
                 Attribute::Ints(ints) => AttributeProto { ints, kind: 7, ..none },
             }
         });
+
         self.inner.node.push(NodeProto {
             input: inputs.iter().map(|&input| input.clone()).collect(),
             output: vec![output.clone()],

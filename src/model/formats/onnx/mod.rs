@@ -140,6 +140,7 @@ fn input(
         let deviations = graph.doubles(&deviations);
         let [steps, centre, min, max] = [f64::from(STEPS), f64::from(MEAN) + 0.5, 0.0, 255.0]
             .map(|number| graph.doubles(&[number]));
+
         // Missing values are NaN, the only value that differs from itself.
         let is_present = graph.op("Equal", &[&row, &row]);
         let row = graph.op("Where", &[&is_present, &row, &means]);
@@ -241,6 +242,7 @@ fn with_labels(
             (graph.op("Mul", &[&rows, &keep]), width)
         }
     };
+
     let slots: Vec<f32> = labels
         .iter()
         .flat_map(|label| label.iter().copied().chain(std::iter::repeat_n(0.0, width - classes)))
@@ -269,6 +271,7 @@ fn by_views(
     if views == 1 {
         return logits;
     }
+
     // The views are stacked along the batch axis.
     let each = graph.reshape(&logits, &[views as i64, -1, network.classes as i64]);
     let axes = [("axes", Attribute::Ints(vec![0])), ("keepdims", Attribute::Int(0))];

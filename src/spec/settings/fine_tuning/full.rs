@@ -56,6 +56,7 @@ fn settings(
         (_, ..MANY_PHOTOS) => ([0.0002, 0.0003, 0.003], 0.01),
         (_, _) => ([0.001, 0.0015, 0.003], 0.01),
     };
+
     SpecBuilder {
         head: Some(Head::Mlp),
         optimizer: Some(optimizer),

@@ -90,6 +90,7 @@ impl SpecBuilder {
         if let Some(layers) = &self.layers {
             return (!layers.has_adapters()).then_some("--layers");
         }
+
         // Without --features, a typed muon has always meant the ResNet.
         let suits = self.optimizer.is_none_or(|optimizer| {
             optimizer == Optimizer::Adam

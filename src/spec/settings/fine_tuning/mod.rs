@@ -49,6 +49,7 @@ fn method(pretrained: Pretrained, given: &SpecBuilder) -> Method {
         Some(optimizer) => optimizer == Optimizer::Muon && !given.is_federated(),
         None => defaults.stateless_lora && is_dinov2 && given.factored_moments != Some(true),
     };
+
     if !pretrained.uses_lora() {
         FULL
     } else if is_stateless {
@@ -105,16 +106,19 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
     };
     let epochs =
         given.epochs.unwrap_or((method.epochs)(steps.saturating_mul(batch_size as u64), side));
+
     let may_flip = !cues.handedness && (!is_federated || method.flips_when_federated);
     let flips = given.flip.unwrap_or(may_flip || given.alternate_flip == Some(true));
     let stays = cues.position && given.reflect != Some(true);
     let shift = given.shift.unwrap_or(if stays { 0 } else { side / 12 });
+
     let sharing = sharing(given, batch_size, steps, epochs);
     let of_network = (method.settings)(
         given,
         Length { photos, classes: data.shape().classes, side, steps_per_epoch: steps, epochs },
         sharing,
     );
+
     SpecBuilder {
         tune: Some(true),
         layers: layers((method.groups)(pretrained), side, (method.max_slowdown)(photos, side)),

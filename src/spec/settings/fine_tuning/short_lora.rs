@@ -50,6 +50,7 @@ fn settings(given: &SpecBuilder, length: Length, mut sharing: SpecBuilder) -> Sp
     if is_long && fills_four && sharing.branches > Some(1) {
         sharing.branches = Some(4);
     }
+
     let branches = given.branches.or(sharing.branches).unwrap_or(1).max(1);
     let long = lora::settings(given, length, sharing);
     SpecBuilder {

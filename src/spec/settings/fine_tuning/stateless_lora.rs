@@ -37,6 +37,7 @@ fn settings(given: &SpecBuilder, length: Length, sharing: SpecBuilder) -> SpecBu
     let after_first = given.first_chapter_steps.map_or(0, |first| first.saturating_mul(2));
     let chapter_steps = (task_steps * u64::from(branches)).max(after_first);
     let has_many = branches >= 4;
+
     SpecBuilder {
         optimizer: Some(Optimizer::Muon),
         lr: Some(if has_many { 0.002 } else { 0.0014 }),
