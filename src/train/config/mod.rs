@@ -158,7 +158,7 @@ impl RunConfig {
     }
 
     /// These values, with the missing ones taken from `other`.
-    pub(super) fn or(self, other: Self) -> Self {
+    pub(crate) fn or(self, other: Self) -> Self {
         Self {
             data: self.data.or(other.data),
             init: self.init.or(other.init),
