@@ -15,14 +15,16 @@ use crate::{
     spec::checkpoint,
 };
 
-/// Convolutions along a row can make sense, as for a time series. So can these, which need pixels otherwise.
+/// Settings that usually need pixels, and can make sense for rows too, as convolutions along a time series do.
 const ALSO_FOR_ROWS: [&str; 3] = ["layers", "optimizer", "keep_brightness"];
 
 impl SpecBuilder {
     /// Refuses the settings that need pixels, for a run on features.
     pub(crate) fn check_for_features(&self) -> Result<(), SpecError> {
-        let mut needing = self.needing_pixels().into_iter();
-        needing.try_for_each(|(setting, _)| require(false, setting, "", Problem::Pixels))
+        match self.needing_pixels().first() {
+            Some((setting, _)) => require(false, setting, "", Problem::Pixels),
+            None => Ok(()),
+        }
     }
 
     /// Refuses the settings for images, if the samples are something else.
@@ -31,9 +33,10 @@ impl SpecBuilder {
             return self.check_for_features();
         }
         let are_rows = data.shape().height == 1;
-        self.needing_pixels().into_iter().try_for_each(|(setting, _)| {
-            require(!are_rows || ALSO_FOR_ROWS.contains(&setting), setting, "", Problem::Rows)
-        })
+        for (setting, _) in self.needing_pixels() {
+            require(!are_rows || ALSO_FOR_ROWS.contains(&setting), setting, "", Problem::Rows)?;
+        }
+        Ok(())
     }
 }
 
@@ -49,12 +52,14 @@ impl Spec {
             || network.shards().into_iter().any(|shard| network.output(shard).positions() == 1);
         let is_blank = network.batch_size == 1 && network.norm == Norm::Batch && has_single_values;
         require(!is_blank, "batch_size", 1, Problem::BatchOfOne)?;
+
         let inputs = network.layers.map(0).values();
         let is_erased = network.contrast_normalization && inputs <= 2;
         require(!is_erased, "contrast_normalization", "", Problem::FewInputs)?;
         let is_hidden =
             network.label_embedding == LabelEmbedding::Overlay && inputs <= network.classes;
         require(!is_hidden, "label_embedding", "overlay", Problem::HiddenInputs)?;
+
         let needs_label =
             network.objective == Objective::Goodness && self.classifier == Classifier::Goodness;
         require(!needs_label || network.label_strength > 0.0, "label_strength", 0, Problem::NoLabel)
@@ -67,6 +72,7 @@ impl Spec {
         if bytes <= limit {
             return Ok(());
         }
+
         let mut batches = network.shards().into_iter().map(|shard| ff::encoded_len(network, shard));
         if batches.any(|length| length as u64 == bytes) {
             return require(
@@ -76,15 +82,15 @@ impl Spec {
                 Problem::LargeBatch { bytes, limit },
             );
         }
-        let fits = |shards: &usize| {
+
+        let shards = (network.shards_per_layer + 1..=MAX_SHARDS).find(|shards| {
             let network = NetworkSpec { shards_per_layer: *shards, ..network.clone() };
             let split = Self { network, ..self.clone() };
             split.network.check().is_ok()
                 && split.shard_count() <= MAX_SHARDS
                 && weights(&split.network) <= MAX_WEIGHTS
                 && checkpoint::most_len(&split.network) as u64 <= limit
-        };
-        let shards = (network.shards_per_layer + 1..=MAX_SHARDS).find(fits);
+        });
         require(false, "layers", &network.layers, Problem::LargeShard { bytes, limit, shards })
     }
 }

@@ -1,6 +1,6 @@
-//! The time of a training step, next to that of the matrix products in it.
+//! The time of a training step, as a whole, by phase and on more threads.
 //!
-//! The two are timed alternately and the median counts, so a busy machine slows both alike.
+//! A step and its matrix products are timed alternately and the median counts, so a busy machine slows both alike.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -43,7 +43,7 @@ const MERGING: f64 = 0.4;
 /// How many times as fast a step of convolutions is with integer products, on a processor with VNNI.
 const INTEGER_GAIN: f64 = 2.8;
 
-/// The same for wide dense layers, with AVX2.
+/// How many times as fast a step of wide dense layers is with integer products, with AVX2.
 const DENSE_INTEGER_GAIN: f64 = 2.0;
 
 /// How many times as fast a step of this network is as one with floats. All other work takes equally long.
@@ -64,7 +64,7 @@ pub struct StepCost {
     pub step: f64,
     /// Seconds of its matrix products alone.
     pub products: f64,
-    /// Floating point operations of these, two for each multiply-accumulate.
+    /// Floating point operations of the products, two for each multiply-accumulate.
     pub operations: u64,
     /// Seconds to prepare a step's images and labels.
     pub input: f64,
@@ -88,7 +88,7 @@ pub struct PhaseCost {
 /// The cost of an activation batch of a shard of a layer.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct BatchCost {
-    /// Bytes.
+    /// The bytes of the batch.
     pub bytes: usize,
     /// Seconds to encode them.
     pub encode: f64,
@@ -104,7 +104,7 @@ impl StepCost {
     }
 }
 
-/// Times steps of a spec on its own data, in `rounds` rounds.
+/// ThreadTimes steps of a spec on its own data, in `rounds` rounds.
 ///
 /// # Errors
 /// If the data set is smaller than a mini-batch.
@@ -129,19 +129,22 @@ pub fn step(
         products.push(timed(steps, || baseline.run(workers)));
         input.push(timed(steps, || bench.pixels = bench.input().pixels));
     }
+
     let clock = Clocked::new(workers);
     bench.steps(steps, &clock);
-    let per_step = |spent: Duration| spent.as_secs_f64() / f64::from(steps);
-    let phases = clock.spent().into_iter();
+    let phases = clock.spent().into_iter().map(|((layer, phase), spent)| PhaseCost {
+        layer,
+        phase,
+        seconds: spent.as_secs_f64() / f64::from(steps),
+    });
+
     Ok(StepCost {
         steps,
         step: median(whole),
         products: median(products),
         operations: 2 * baseline.macs(),
         input: median(input),
-        phases: phases
-            .map(|((layer, phase), spent)| PhaseCost { layer, phase, seconds: per_step(spent) })
-            .collect(),
+        phases: phases.collect(),
         activation_batches: activation_batches(&spec),
     })
 }
@@ -155,13 +158,13 @@ pub(crate) fn critical_path(
     const STEPS: u32 = 3;
     let mut bench = Bench::new(run, 1)?;
     bench.steps(1, &CriticalPath::new(threads));
-    let round = |_| {
+    let speed_ups = (0..rounds).map(|_| {
         let alone = timed(1, || bench.steps(STEPS, &Inline));
         let path = CriticalPath::new(threads);
         bench.steps(STEPS, &path);
         alone / path.elapsed().as_secs_f64()
-    };
-    Ok(median((0..rounds).map(round).collect()))
+    });
+    Ok(median(speed_ups.collect()))
 }
 
 /// Seconds that a run takes here, scoring included, by the median of a few of its steps.
@@ -180,6 +183,7 @@ pub(crate) fn whole_run(
     while steps.len() < TIMED_STEPS && (steps.len() < 2 || began.elapsed() < LONG_TIMING) {
         steps.push(timed(1, || bench.steps(1, workers)));
     }
+
     let step = median(steps.split_off(1));
     let spec = &run.spec;
     let test = run.data.shape().test as usize;
@@ -228,10 +232,10 @@ impl Bench {
     }
 }
 
-/// Times the activation batches, layer by layer; the time does not depend on the values.
+/// ThreadTimes the activation batches, layer by layer; the time does not depend on the values.
 fn activation_batches(spec: &NetworkSpec) -> Vec<BatchCost> {
     let shards = (0..spec.depth()).map(|layer| Shard { layer, index: 0 });
-    let time = |shard| {
+    let costs = shards.map(|shard| {
         let shape = (spec.objective.passes() * spec.batch_size, spec.width(shard));
         let states = Array2::from_shape_fn(shape, |(i, j)| ((i + 7 * j) % 256) as f32);
         let logits = Array2::zeros((spec.batch_size, spec.output_logits()));
@@ -242,8 +246,8 @@ fn activation_batches(spec: &NetworkSpec) -> Vec<BatchCost> {
             encode: timed(ENCODINGS, || drop(encode(&activations, spec, shard))),
             decode: timed(ENCODINGS, || drop(decode(&bytes, spec, shard))),
         }
-    };
-    shards.map(time).collect()
+    });
+    costs.collect()
 }
 
 /// Encodings and decodings that are timed.
@@ -252,7 +256,9 @@ const ENCODINGS: u32 = 20;
 /// The mean duration of `count` calls, in seconds.
 fn timed(count: u32, mut work: impl FnMut()) -> f64 {
     let began = Instant::now();
-    (0..count).for_each(|_| work());
+    for _ in 0..count {
+        work();
+    }
     began.elapsed().as_secs_f64() / f64::from(count)
 }
 
@@ -270,30 +276,27 @@ pub fn peak_memory() -> Option<u64> {
     Some(kibibytes * 1024)
 }
 
-// FOLDED: A profiler for the phases of a step.
-// FOLDED: Each thread is timed separately between [`Mark`]s, so times are thread-seconds.
-
 /// The work of a thread: a layer's phase, once it is marked.
-type Work = (usize, Option<Phase>);
+type ThreadWork = (usize, Option<Phase>);
 
 /// Thread time by layer and phase.
 type Spent = BTreeMap<(usize, Phase), Duration>;
 
-/// Workers that time their threads.
+/// Workers that time each thread separately between [`Mark`]s, so their times are thread-seconds.
 struct Clocked<'a> {
     inner: &'a dyn Workers,
-    times: Mutex<Times>,
+    times: Mutex<ThreadTimes>,
 }
 
 #[derive(Default)]
-struct Times {
-    now: HashMap<ThreadId, (Work, Instant)>,
+struct ThreadTimes {
+    now: HashMap<ThreadId, (ThreadWork, Instant)>,
     spent: Spent,
 }
 
-impl Times {
+impl ThreadTimes {
     /// Ends the work of this thread, and returns it.
-    fn end(&mut self) -> Work {
+    fn end(&mut self) -> ThreadWork {
         let Some((work, since)) = self.now.remove(&std::thread::current().id()) else {
             return (0, None);
         };
@@ -303,7 +306,7 @@ impl Times {
         work
     }
 
-    fn begin(&mut self, work: Work) {
+    fn begin(&mut self, work: ThreadWork) {
         self.now.insert(std::thread::current().id(), (work, Instant::now()));
     }
 }
@@ -349,20 +352,20 @@ impl Workers for Clocked<'_> {
     }
 }
 
-// FOLDED: Predicts the time of a step on more threads than this machine has.
-// FOLDED: The step is split for that many, and its parts are timed one after another. Memory bandwidth and shared caches are
-// FOLDED: ignored, so the result is an upper bound on the speed.
-
 /// What waking threads and waiting for them is taken to cost.
-const FORK: Duration = Duration::from_micros(5);
+const FORK_COST: Duration = Duration::from_micros(5);
 
+/// Workers that predict the time of a step on more threads than this machine has.
+///
+/// The step is split for that many, and its parts are timed one after another. Memory bandwidth and shared caches are
+/// ignored, so the result is an upper bound on the speed.
 struct CriticalPath {
     threads: usize,
-    state: Mutex<State>,
+    state: Mutex<PathState>,
 }
 
 #[derive(Clone, Copy)]
-struct State {
+struct PathState {
     /// The threads of the part that is running.
     free: usize,
     /// The predicted time at `since`.
@@ -374,7 +377,11 @@ impl CriticalPath {
     fn new(threads: usize) -> Self {
         Self {
             threads,
-            state: Mutex::new(State { free: threads, time: Duration::ZERO, since: Instant::now() }),
+            state: Mutex::new(PathState {
+                free: threads,
+                time: Duration::ZERO,
+                since: Instant::now(),
+            }),
         }
     }
 
@@ -385,7 +392,7 @@ impl CriticalPath {
     }
 
     fn resume(&self, free: usize, time: Duration) {
-        *self.state.lock() = State { free, time, since: Instant::now() };
+        *self.state.lock() = PathState { free, time, since: Instant::now() };
     }
 }
 
@@ -397,7 +404,8 @@ impl Workers for CriticalPath {
     fn run<'a>(&self, tasks: Vec<Task<'a>>) {
         let free = self.state.lock().free;
         let lanes = free.min(tasks.len()).max(1);
-        let mut ends = vec![self.elapsed() + if lanes > 1 { FORK } else { Duration::ZERO }; lanes];
+        let mut ends =
+            vec![self.elapsed() + if lanes > 1 { FORK_COST } else { Duration::ZERO }; lanes];
         for task in tasks {
             self.resume(free / lanes, ends[0]);
             task();

@@ -1,4 +1,6 @@
-//! A tuned transformer as a folder that `transformers` loads. Its classifier reads several blocks, and has a file of its own.
+//! A tuned model under the published names of its pretrained network: as a file, or as a folder that `transformers` loads.
+//!
+//! A transformer's classifier reads several blocks, and has a file of its own.
 
 use std::{
     collections::BTreeMap,
@@ -33,6 +35,7 @@ pub(crate) fn check_transformers_folder(folder: &Path) -> io::Result<()> {
     if folder.exists() && !folder.is_dir() {
         return Err(io::Error::other("--format transformers writes a folder; name a new one"));
     }
+
     // The configurations carry no mark. They belong to the weights, which are written first.
     let marked_by =
         [(WEIGHTS, WEIGHTS), (CLASSIFIER, CLASSIFIER), (CONFIG, WEIGHTS), (PREPROCESSOR, WEIGHTS)];
@@ -46,7 +49,7 @@ pub(crate) fn check_transformers_folder(folder: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// ffp2p's own model files have a spec, and its exports for timm have ResNet's tensors.
+/// Whether these weights are an earlier export. ffp2p's own model files have a spec, and its exports for timm have ResNet's tensors.
 fn is_export(weights: &Path) -> bool {
     read_header(weights).is_some_and(|header| {
         let metadata = &header["__metadata__"];
@@ -58,7 +61,10 @@ fn is_export(weights: &Path) -> bool {
 
 fn read_header(path: &Path) -> Option<Value> {
     // Opening a pipe would block.
-    let mut file = path.is_file().then(|| File::open(path))?.ok()?;
+    if !path.is_file() {
+        return None;
+    }
+    let mut file = File::open(path).ok()?;
     let mut length = [0; 8];
     file.read_exact(&mut length).ok()?;
     let mut header = Vec::new();
@@ -66,7 +72,7 @@ fn read_header(path: &Path) -> Option<Value> {
     serde_json::from_slice(&header).ok()
 }
 
-/// Returns a note on where the export differs from the model.
+/// Writes the folder, and returns a note on where the export differs from the model.
 pub(crate) fn write_transformers(
     folder: &Path,
     spec: &Spec,
@@ -86,8 +92,11 @@ pub(crate) fn write_transformers(
         encoder.resize_positions(&mut tensors, spec.form.height)
     };
     if encoder.family == Family::Siglip {
-        tensors.iter_mut().for_each(|tensor| tensor.name.insert_str(0, encoder.family.prefix()));
+        for tensor in &mut tensors {
+            tensor.name.insert_str(0, encoder.family.prefix());
+        }
     }
+
     // `AutoModelForImageClassification` can read only the last block, and would make up a head that it does not find.
     let head = LastBlockHead::of(spec, network, encoder.classifier_inputs());
     let caveat = head.as_ref().map(LastBlockHead::caveat);
@@ -100,6 +109,7 @@ pub(crate) fn write_transformers(
             write_published(file, &tensors, metadata)
         })?;
     }
+
     let frame = spec.form.frame().unwrap_or(Frame::TIMM);
     for (name, content) in
         [(CONFIG, config(spec, &encoder)), (PREPROCESSOR, preprocessor(frame, &encoder))]
@@ -120,11 +130,13 @@ fn config(spec: &Spec, encoder: &Encoder) -> Value {
         "image_size": if encoder.family == Family::Dinov2 { encoder.grid * encoder.patch } else { encoder.side },
         "patch_size": encoder.patch,
     });
+
     let architecture = match encoder.family {
         Family::Dinov2 => {
-            config["mlp_ratio"] = match encoder.mlp_width.is_multiple_of(encoder.width) {
-                true => json!(encoder.mlp_width / encoder.width),
-                false => json!(f64::from(encoder.mlp_width) / f64::from(encoder.width)),
+            config["mlp_ratio"] = if encoder.mlp_width.is_multiple_of(encoder.width) {
+                json!(encoder.mlp_width / encoder.width)
+            } else {
+                json!(f64::from(encoder.mlp_width) / f64::from(encoder.width))
             };
             "Dinov2Model"
         }
@@ -135,6 +147,7 @@ fn config(spec: &Spec, encoder: &Encoder) -> Value {
             "SiglipForImageClassification"
         }
     };
+
     let names = spec.form.names(spec.network.classes);
     let groups = (0..spec.network.depth())
         .map(|group| encoder.blocks_of(group, spec.network.layers.tuning()).end);
@@ -163,8 +176,7 @@ fn preprocessor(frame: Frame, encoder: &Encoder) -> Value {
     })
 }
 
-// FOLDED: A tuned model as the weights of its pretrained network under their published names. The heads of the lower stages are left out.
-
+/// Writes tensors that have their published names, and so no heads of the lower stages.
 pub(crate) fn write_published(
     file: &mut impl Write,
     tensors: &[Tensor],

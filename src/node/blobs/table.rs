@@ -1,4 +1,4 @@
-//! The location of each blob: memory, the spill file, or lost.
+//! Where blobs are: the table of their locations, and the spill file.
 //!
 //! Rule: the lock is never held during a disk write.
 
@@ -20,7 +20,7 @@ pub(super) const MEMORY_BUDGET: u64 = 96 << 20;
 const HELD_STEPS: u64 = 5;
 const MAX_BUDGET: u64 = 192 << 20;
 
-/// The budget has room for this much of a branch's batches, and grows for the rest, up to the second figure.
+/// The budget has room for this much of a branch's batches, and grows for the rest, up to [`MAX_BATCHES`].
 const USUAL_BATCHES: u64 = MEMORY_BUDGET / 2;
 const MAX_BATCHES: u64 = 256 << 20;
 
@@ -93,6 +93,7 @@ impl Blobs {
             is_public = blob.is_public;
             self.remove(&hash);
         }
+
         self.count += 1;
         self.bytes += bytes.len() as u64;
         let place = if is_public { self.count } else { u64::MAX - self.count };
@@ -160,11 +161,11 @@ impl Shared {
         let mut blobs = self.blobs.lock();
         let mut is_logged = false;
         loop {
-            let is_idle = |blobs: &mut Blobs| blobs.fits() && !blobs.closed;
-            self.wakeup.wait_while(&mut blobs, is_idle);
+            self.wakeup.wait_while(&mut blobs, |blobs| blobs.fits() && !blobs.closed);
             if blobs.closed {
                 return;
             }
+
             let Some(mut eviction) = blobs.next_to_spill() else { return };
             drop(blobs);
             let written = spill.write(&mut eviction.extent, &eviction.bytes);
@@ -185,18 +186,15 @@ impl Shared {
     }
 }
 
-// FOLDED: The spill file, for blobs over the memory budget.
-// FOLDED: It is unlinked, so it disappears however the process ends. All blobs share it, because one file
-// FOLDED: per blob could exhaust the file descriptors.
-
-/// Bytes written at once.
+/// Bytes written to the spill file at once.
 const PIECE: usize = 1 << 20;
 
+/// A range of the spill file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Extent {
     at: u64,
     size: u64,
-    /// That of the whole blob, once it is written.
+    /// The CRC-32 of the whole blob, once it is written.
     checksum: u32,
 }
 
@@ -239,6 +237,8 @@ impl FreeList {
     }
 }
 
+/// The file for blobs over the memory budget. It is unlinked, so it disappears however the process ends. All blobs share it,
+/// because one file per blob could exhaust the file descriptors.
 #[derive(Debug)]
 pub(super) struct Spill(Mutex<File>);
 

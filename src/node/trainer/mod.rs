@@ -1,6 +1,5 @@
 //! The trainer thread, which executes commands in order and knows nothing about peers.
 
-mod account;
 mod commands;
 mod compute_gate;
 mod input_cache;
@@ -35,9 +34,9 @@ const QUEUE: usize = 8 * MAX_SHARDS;
 /// The trainer thread, and the queue to it.
 #[derive(Debug)]
 pub(super) struct Trainer {
-    /// `None` after closing.
+    /// The queue to the thread; `None` after closing.
     commands: Option<SyncSender<Command>>,
-    /// A panic drops the sender without a message.
+    /// Tells that the thread has ended. A panic drops the sender without a message.
     ended: Option<oneshot::Receiver<()>>,
     gate: Arc<ComputeGate>,
 }
@@ -60,7 +59,10 @@ impl Trainer {
             context.adopt_thread();
             let gate = &shared;
             gate.pool().inside(move || {
-                let Some(schedule) = schedule else { return queue.iter().for_each(drop) };
+                let Some(schedule) = schedule else {
+                    while queue.recv().is_ok() {}
+                    return;
+                };
                 let mut worker = Worker::new(schedule, gate);
                 if worker.prepare(&answers, by_chapter) {
                     worker.run(queue, &answers);
@@ -69,6 +71,7 @@ impl Trainer {
             // Fails if the node has stopped waiting.
             let _ = end.send(());
         };
+
         std::thread::Builder::new().name("train".to_owned()).spawn(work)?;
         Ok(Self { commands: Some(commands), ended: Some(ended), gate })
     }
@@ -89,11 +92,11 @@ impl Trainer {
     }
 
     pub(super) fn command(&self, command: Command) -> Result<(), NodeError> {
-        match self.commands.as_ref().map(|commands| commands.try_send(command)) {
-            Some(Ok(())) => Ok(()),
-            Some(Err(TrySendError::Full(_))) => Err(NodeError::Panicked("queue to the trainer")),
-            Some(Err(TrySendError::Disconnected(_))) | None => Err(NodeError::Stopped("trainer")),
-        }
+        let Some(commands) = &self.commands else { return Err(NodeError::Stopped("trainer")) };
+        commands.try_send(command).map_err(|error| match error {
+            TrySendError::Full(_) => NodeError::Panicked("queue to the trainer"),
+            TrySendError::Disconnected(_) => NodeError::Stopped("trainer"),
+        })
     }
 
     /// Ends the thread after its current command. The reply channel must be closed first.

@@ -1,6 +1,6 @@
 //! The body of a checkpoint or change: each parameter's values and moments, then the statistics.
 //!
-//! Rule: the bytes are untrusted. Nothing is allocated before their length has been checked.
+//! Rule: the bytes are untrusted. Nothing is allocated before their length has been checked, and no error quotes them.
 
 use ndarray::Array2;
 
@@ -80,18 +80,11 @@ impl<'a> Body<'a> {
     ) {
         bytes.reserve_exact(self.len());
         for (parameter, declared) in parameters.zip(self.spec.parameters(self.shard)) {
-            let mut put = |numbers: &[f32], RowFormat { rows, columns, encoding, kind, .. }| {
-                let zeros = vec![0.0; columns];
-                for row in 0..rows {
-                    let row = numbers.get(row * columns..(row + 1) * columns).unwrap_or(&zeros);
-                    encoding.put_row(row, kind, bytes);
-                }
-            };
             let Parameter { value, first, second } = parameter;
             let value = value.as_standard_layout();
-            put(value.as_slice().unwrap_or_default(), self.values(&declared));
+            put_matrix(value.as_slice().unwrap_or_default(), self.values(&declared), bytes);
             for (format, moments) in self.moments(&declared).into_iter().zip([first, second]) {
-                put(moments, format);
+                put_matrix(moments, format, bytes);
             }
         }
         Delta::F32.put_row(statistics, RowKind::Signed, bytes);
@@ -117,6 +110,16 @@ impl<'a> Body<'a> {
     }
 }
 
+/// Appends a matrix. Missing rows are written as zeros.
+fn put_matrix(numbers: &[f32], format: RowFormat, bytes: &mut Vec<u8>) {
+    let RowFormat { rows, columns, encoding, kind, .. } = format;
+    let zeros = vec![0.0; columns];
+    for row in 0..rows {
+        let row = numbers.get(row * columns..(row + 1) * columns).unwrap_or(&zeros);
+        encoding.put_row(row, kind, bytes);
+    }
+}
+
 /// Reads a body of the right length.
 pub(super) struct Reader<'a> {
     body: Body<'a>,
@@ -139,6 +142,7 @@ impl Reader<'_> {
             }
             parameters.push(parameter);
         }
+
         let statistics = self.rows(self.body.statistics(), true)?;
         if spec.variances(shard).any(|at| statistics[at] < 0.0) {
             return Err(CheckpointError::Number);
@@ -183,9 +187,6 @@ impl Reader<'_> {
         self.rest.split_off(..expected).ok_or(CheckpointError::Length { expected, found })
     }
 }
-
-// FOLDED: Errors of decoding a checkpoint.
-// FOLDED: Rule: messages never quote the bytes, which are untrusted.
 
 /// Why a checkpoint cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

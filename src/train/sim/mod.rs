@@ -1,7 +1,7 @@
 //! Simulates a run in virtual time, to predict its duration on machines that the user describes.
 //!
 //! The nodes run the real protocol ([`ffp2p_proto::sim`]); only step times and result sizes come from a model. The
-//! result is deterministic.
+//! result is deterministic. It also shows a newcomer's effect, and which flags would let more machines help.
 
 mod ceiling;
 mod churn;
@@ -26,7 +26,7 @@ use crate::{
 use ceiling::run_ceiling;
 
 #[expect(deprecated, reason = "the old names stay public")]
-pub use crate::deprecated::Rehearsal;
+pub use crate::compat::deprecated::Rehearsal;
 pub use ceiling::ceiling;
 pub(crate) use ceiling::{EFFICIENCY, likely_speed_up, seats, useful_machines};
 pub use churn::{Churn, MAX_PER_HOUR};
@@ -198,27 +198,32 @@ impl Simulation {
         let all: Vec<f64> = self.gflops.iter().copied().cycle().take(nodes).collect();
         let useful = if whole.is_private() { nodes } else { useful_machines(&whole) };
         let speeds = self.seated(&all, useful + usize::from(SPARE_WORKERS));
-        let slowest = speeds.iter().copied().fold(f64::INFINITY, f64::min);
+        let slowest = minimum(&speeds);
         let chapters = self.simulated(&whole, &speeds);
         let steps = whole.chapter_start(chapters);
         let mut plan = whole.clone();
         plan.steps = steps;
         let limit = 60.0 + STALL_FACTOR * self.alone(steps, slowest);
+
         // On Wi-Fi, further helpers come only while each gets work.
         let mut waiting = Vec::new();
         if medium == Medium::Shared && !whole.is_private() && self.joins.is_none() {
             waiting.extend(1 + usize::from(SPARE_WORKERS)..speeds.len());
         }
+
         let scenario = self.scenario(&plan, &speeds, speeds.len() - waiting.len(), limit);
         let mut world = World::with_plan(scenario, plan.clone(), None);
         if medium == Medium::Shared {
             world = world.with_shared_medium().with_waiting(&waiting, useful as u16);
         }
+
         let forecast = world.forecast((limit * 1e3) as u64)?;
+
         let steady = Steady::of(&forecast, &plan);
         let rest = (whole.steps - steps) as f64 * steady.seconds + self.longer_last_score(&speeds);
         let epoch = whole.epoch_steps as f64;
         let machines_us = forecast.took_us as f64 * speeds.len() as f64;
+
         Ok(Prediction {
             nodes,
             busy: forecast.busy,
@@ -247,15 +252,17 @@ impl Simulation {
 
     /// Chapters to simulate on such machines.
     fn simulated(&self, plan: &RunPlan, speeds: &[f64]) -> u64 {
-        let least = match plan.is_by_chapter() {
-            true => MIN_CHAPTERS_PER_LAYER * plan.layers.len() as u64,
-            false => MIN_CHAPTERS,
+        let least = if plan.is_by_chapter() {
+            MIN_CHAPTERS_PER_LAYER * plan.layers.len() as u64
+        } else {
+            MIN_CHAPTERS
         };
         let nodes = speeds.len() as f64;
         let shards = self.spec.network.shards_per_layer as f64;
         let seconds = self.alone(plan.chapter_steps, speeds[0]) / run_ceiling(plan, speeds);
         let interval = self.config.heartbeat_interval_ms(speeds.len() - 1) as f64;
         let beats = seconds * 1e3 / interval * nodes * nodes;
+
         // A shard's batches go to each reader elsewhere: announced, requested, sent, read.
         let readers = if plan.is_by_chapter() { 0.0 } else { (nodes - 1.0).min(shards) };
         let steps = plan.shard_count() as f64 * plan.chapter_steps as f64 * (1.0 + 5.0 * readers);
@@ -300,7 +307,7 @@ impl Simulation {
         scored_samples(&self.spec, epoch).min(self.test_samples as usize) as u32
     }
 
-    /// Only the first `starting` machines start by themselves.
+    /// The simulator's input. Only the first `starting` machines start by themselves.
     fn scenario(&self, plan: &RunPlan, speeds: &[f64], starting: usize, limit: f64) -> Scenario {
         let weather = self.link.weather();
         let network = &self.spec.network;
@@ -314,14 +321,19 @@ impl Simulation {
                 .chain([table])
                 .collect()
         };
+
         let changes: Vec<u64> =
             layers(network).map(|shard| checkpoint::change_len(network, shard) as u64).collect();
-        let machine = |gflops: &f64| Machine::new(Role::Worker, cost_model::macs(*gflops));
-        let start = |machine| {
-            let late = self.joins.filter(|_| machine + 1 == speeds.len());
-            let when = late.map_or(When::At(0), |percent| When::Done(10 * percent));
+        let machines =
+            speeds.iter().map(|gflops| Machine::new(Role::Worker, cost_model::macs(*gflops)));
+        let starts = (0..starting).map(|machine| {
+            let when = match self.joins {
+                Some(percent) if machine + 1 == speeds.len() => When::Done(10 * percent),
+                _ => When::At(0),
+            };
             (when, Fault::Start { machine, disk: false })
-        };
+        });
+
         let crashes = self.churn.schedule(self.seed, starting, limit);
         Scenario {
             mathematics: Rc::new(Shapes::new(
@@ -334,8 +346,8 @@ impl Simulation {
             config: self.config.clone(),
             calm: weather.clone(),
             weather,
-            machines: speeds.iter().map(machine).collect(),
-            schedule: (0..starting).map(start).chain(crashes).collect(),
+            machines: machines.collect(),
+            schedule: starts.chain(crashes).collect(),
             ..Scenario::quiet(self.seed, plan.uniform(), 0)
         }
     }
@@ -344,7 +356,7 @@ impl Simulation {
 /// A step of all shards once the pipeline is full.
 struct Steady {
     seconds: f64,
-    /// In and out, of the machine with the most traffic.
+    /// The bytes in and out of the machine with the most traffic.
     bytes: f64,
 }
 
@@ -352,11 +364,13 @@ impl Steady {
     fn of(forecast: &Forecast, plan: &RunPlan) -> Self {
         let all = plan.steps as f64;
         let parts = &forecast.parts;
-        let at = |percent: usize| parts.get(parts.len() * percent / 100);
-        let (Some(from), Some(until)) = (at(STEADY_FROM), at(STEADY_UNTIL)) else {
+        let [Some(from), Some(until)] =
+            [STEADY_FROM, STEADY_UNTIL].map(|percent| parts.get(parts.len() * percent / 100))
+        else {
             let most = forecast.bytes.iter().max().copied().unwrap_or(0);
             return Self { seconds: forecast.took_us as f64 / 1e6 / all, bytes: most as f64 / all };
         };
+
         let steps = all * (STEADY_UNTIL - STEADY_FROM) as f64 / 100.0;
         let passed = from.bytes.iter().zip(&until.bytes).map(|(from, until)| until - from);
         Self {
@@ -366,9 +380,7 @@ impl Steady {
     }
 }
 
-// FOLDED: The search for a flag with which more machines help.
-
-/// A change that adds parallel work, or saves traffic.
+/// A change of settings that adds parallel work, or saves traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
     LongerChapters,
@@ -416,28 +428,26 @@ pub(crate) fn helpful_changes<T>(
     })
 }
 
-// FOLDED: The effect of a joining machine on a run's speed.
-// FOLDED: The measure matches `tests/lab/newcomer.py`: the work done in two seconds, relative to the twenty before the join.
+/// The length of the sliding window in which a newcomer's effect is measured.
+const WINDOW_SECONDS: f64 = 2.0;
 
-/// The length of the sliding window, in seconds.
-const WINDOW: f64 = 2.0;
-
-/// The step of the sliding window, in seconds.
-const TICK: f64 = 0.25;
+/// The step of the sliding window.
+const TICK_SECONDS: f64 = 0.25;
 
 /// The seconds before the join that give the baseline.
-const BEFORE: f64 = 20.0;
+const BASELINE_SECONDS: f64 = 20.0;
 
-/// Time after which the newcomer has settled in, seconds.
-const GRACE: f64 = 8.0;
+/// Time after which the newcomer has settled in.
+const SETTLING_SECONDS: f64 = 8.0;
 
 /// The measured fraction of the time after the join. The rest is the pipeline draining.
-const COUNTED: f64 = 0.8;
+const MEASURED_SHARE: f64 = 0.8;
 
 /// Fraction of the normal speed below which a run is slow.
-const SLOW: f64 = 0.9;
+const SLOW_SHARE: f64 = 0.9;
 
 /// The speed after a machine joined, relative to the normal one.
+// As in `tests/lab/newcomer.py`: the work done in two seconds, relative to the twenty before the join.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Newcomer {
     /// Start of the machine, seconds after the first step.
@@ -458,45 +468,50 @@ impl Newcomer {
         let times: Vec<f64> = found.parts.iter().map(|part| part.us as f64 / 1e6).collect();
         let at = found.started_us as f64 / 1e6;
         let end = times.last().copied()?;
-        let from = at - BEFORE;
-        let until = at + COUNTED * (end - at);
+        let from = at - BASELINE_SECONDS;
+        let until = at + MEASURED_SHARE * (end - at);
         if from < 0.0 {
             return None;
         }
-        let speed =
-            |from: f64, until: f64| (done(&times, until) - done(&times, from)) / (until - from);
+
+        let speed = |from: f64, until: f64| {
+            (parts_done(&times, until) - parts_done(&times, from)) / (until - from)
+        };
         let normal = speed(from, at);
         let windows = |from: f64, until: f64| -> Vec<f64> {
-            let ticks = ((until - WINDOW - from) / TICK) as usize;
-            let begin = |tick| from + TICK * tick as f64;
-            (0..ticks).map(|tick| speed(begin(tick), begin(tick) + WINDOW) / normal).collect()
+            let ticks = ((until - WINDOW_SECONDS - from) / TICK_SECONDS) as usize;
+            let begins = (0..ticks).map(|tick| from + TICK_SECONDS * tick as f64);
+            begins.map(|begin| speed(begin, begin + WINDOW_SECONDS) / normal).collect()
         };
         let before = windows(from, at);
         let after = windows(at, until);
-        let later = speed(at + GRACE, until) / normal;
-        let lowest = |speeds: &[f64]| speeds.iter().copied().fold(f64::INFINITY, f64::min);
-        let settled = until > at + GRACE + WINDOW && normal > 0.0;
+        let later = speed(at + SETTLING_SECONDS, until) / normal;
+        let settled = until > at + SETTLING_SECONDS + WINDOW_SECONDS && normal > 0.0;
         settled.then(|| Self {
             at,
-            lowest_before: lowest(&before),
-            lowest_after: lowest(&after),
-            slow_seconds: TICK * longest(&after) as f64,
+            lowest_before: minimum(&before),
+            lowest_after: minimum(&after),
+            slow_seconds: TICK_SECONDS * longest_slow_streak(&after) as f64,
             later,
         })
     }
 }
 
 /// The number of parts done at a time, interpolated between their completion times.
-fn done(times: &[f64], at: f64) -> f64 {
+fn parts_done(times: &[f64], at: f64) -> f64 {
     let count = times.partition_point(|time| *time <= at);
     let begin = count.checked_sub(1).map_or(0.0, |last| times[last]);
     let part = times.get(count).map_or(0.0, |end| ((at - begin) / (end - begin)).clamp(0.0, 1.0));
     count as f64 + part
 }
 
+fn minimum(speeds: &[f64]) -> f64 {
+    speeds.iter().copied().fold(f64::INFINITY, f64::min)
+}
+
 /// The longest streak of slow windows.
-fn longest(speeds: &[f64]) -> usize {
-    speeds.split(|speed| *speed >= SLOW).map(<[f64]>::len).max().unwrap_or(0)
+fn longest_slow_streak(speeds: &[f64]) -> usize {
+    speeds.split(|speed| *speed >= SLOW_SHARE).map(<[f64]>::len).max().unwrap_or(0)
 }
 
 #[cfg(test)]
