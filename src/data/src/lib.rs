@@ -5,6 +5,7 @@
 //! Rule: every length or count from a file or a peer is checked against a limit before memory is allocated.
 
 mod backbone_id;
+mod cancelled;
 mod column;
 mod compat;
 mod contents;
@@ -56,6 +57,7 @@ pub use store::rows::LostSampleError;
 // Hidden items serve the `ffp2p` package and may change in any version.
 #[doc(hidden)]
 pub use crate::{
+    cancelled::{Cancelled, TryWatch},
     column::{ColumnRole, json as table_json},
     compat::Rules,
     contents::{

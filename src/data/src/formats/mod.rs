@@ -65,7 +65,10 @@ impl Source {
         hints: &Hints,
         watch: &mut Watch<'_>,
     ) -> Result<Data, DataError> {
-        self.read_in(&Workspace::default(), reading, hints, watch)
+        self.read_in(&Workspace::default(), reading, hints, &mut |done, of| {
+            watch(done, of);
+            Ok(())
+        })
     }
 
     /// As [`Source::read_with`], in a workspace of the caller.
@@ -75,9 +78,9 @@ impl Source {
         workspace: &Workspace,
         reading: &Reading,
         hints: &Hints,
-
-        watch: &mut Watch<'_>,
+        watch: &mut crate::TryWatch<'_>,
     ) -> Result<Data, DataError> {
+        let watch = &mut |done, of| _ = watch(done, of);
         reading.check()?;
         if reading.image_size.is_some() && !matches!(self, Self::Folder { .. }) {
             return Err(DataError::Resized);
