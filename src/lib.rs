@@ -55,6 +55,7 @@ pub mod app;
 pub mod backbone;
 pub mod cache;
 mod compat;
+mod env;
 pub mod events;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;

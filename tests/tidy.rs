@@ -255,9 +255,9 @@ fn links_lead_to_headings() {
 }
 
 /// The folders of the main package. Each uses only those before it.
-const LAYERS: [&str; 12] = [
-    "system", "spec", "events", "cache", "backbone", "model", "store", "train", "project", "node",
-    "job", "app",
+const LAYERS: [&str; 13] = [
+    "system", "env", "spec", "events", "cache", "backbone", "model", "store", "train", "project",
+    "node", "job", "app",
 ];
 
 #[test]

@@ -107,8 +107,11 @@ pub(crate) fn stay_awake_while_busy() {
         let mut polls_left = 0;
         loop {
             thread::sleep(POLL_INTERVAL);
-            polls_left =
-                if take_is_busy() { IDLE_POLLS } else { u32::saturating_sub(polls_left, 1) };
+            polls_left = if take_is_busy(crate::env::Env::process().is_paused()) {
+                IDLE_POLLS
+            } else {
+                u32::saturating_sub(polls_left, 1)
+            };
             if polls_left == 0 {
                 awake = None;
             } else if awake.is_none() {

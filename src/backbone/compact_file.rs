@@ -10,14 +10,14 @@ use super::{
     hub_file::compact_blob,
     weights::{cached_file, cached_network, tensors_in},
 };
-use crate::{cache::models::kept_model, data::BackboneId, ff::FrozenNetwork};
+use crate::{cache::models::kept_model, data::BackboneId, env::Env, ff::FrozenNetwork};
 
 /// From the cache, or else made from the published file.
-pub(crate) fn compact_file(id: &BackboneId) -> Option<Bytes> {
+pub(crate) fn compact_file(env: &Env, id: &BackboneId) -> Option<Bytes> {
     let blob = compact_blob(id)?;
-    kept_model(blob).or_else(|| {
-        let network = cached_network(id).ok()?;
-        let file = from_network(&network, || cached_file(id))?;
+    kept_model(env, blob).or_else(|| {
+        let network = cached_network(env, id).ok()?;
+        let file = from_network(&network, || cached_file(env, id))?;
         (Hash::of(&file) == blob.hash).then(|| file.into())
     })
 }

@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     data::{BackboneId, Data, Frame, Outlook, PHOTO_SIDE, Reading, Remark, Source},
+    env::Env,
     ff::{Map, Pretrained},
     spec::{
         Features, Preset, SpecBuilder, default_feature_count, native_side, nearest_side,
@@ -200,6 +201,7 @@ fn with_sides(weights: &BackboneId, of_files: usize, resolution: Option<usize>) 
 
 /// The backbone that `--features`, or its absence, means for these images.
 pub(crate) fn backbone_for(
+    env: &Env,
     asked: Option<&Features>,
     settings: &SpecBuilder,
     images: &Data,
@@ -209,16 +211,16 @@ pub(crate) fn backbone_for(
     let inputs = settings.layers.as_ref().map(|layers| layers.map(0).values());
     if inputs == Some(Pretrained::DEFAULT.last_stage_features()) {
         return match asked.filter(|asked| **asked != Features::Resnet18) {
-            Some(asked) => resolve(asked, fallback),
+            Some(asked) => resolve(env, asked, fallback),
             None => Ok(Some(BackboneId::resnet18())),
         };
     }
     let implied = (inputs == Some(Pretrained::DEFAULT.features())).then_some(&Features::Resnet18);
     let weights = match asked.or(implied) {
-        Some(asked) => resolve(asked, fallback)?,
+        Some(asked) => resolve(env, asked, fallback)?,
         // Typed layers would not fit the features of a stand-in.
-        None if inputs.is_some() => Some(default_weights(Fallback::Refused)),
-        None => Some(default_weights(fallback)),
+        None if inputs.is_some() => Some(default_weights(env, Fallback::Refused)),
+        None => Some(default_weights(env, fallback)),
     };
     Ok(weights.map(|weights| framed(&weights, settings, images)))
 }

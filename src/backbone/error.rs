@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use crate::{
     data::{BackboneId, DataError, MAX_PHOTO_SIDE, PHOTO_SIDE, Source},
+    env::Cancelled,
     text::{megabytes, shown_path},
 };
 
@@ -13,7 +14,7 @@ use crate::{
 pub enum FeaturesError {
     /// The photos cannot be read.
     #[error(transparent)]
-    Data(#[from] DataError),
+    Data(DataError),
     /// The backbone is not in the cache.
     #[error("the pretrained network is not on this machine; {advice}")]
     Missing {
@@ -109,9 +110,29 @@ pub enum FeaturesError {
     /// The disk or the memory is too full to download or import the pretrained network.
     #[error("this machine has no room for the pretrained network: {0}")]
     Shortage(String),
+    /// The job was cancelled.
+    #[error("{}", Cancelled)]
+    Cancelled,
+}
+
+impl From<Cancelled> for FeaturesError {
+    fn from(_: Cancelled) -> Self {
+        Self::Cancelled
+    }
+}
+
+impl From<DataError> for FeaturesError {
+    fn from(error: DataError) -> Self {
+        if error.is_cancelled() { Self::Cancelled } else { Self::Data(error) }
+    }
 }
 
 impl FeaturesError {
+    /// Whether the job was cancelled. No fallback may accept such an error.
+    pub(crate) fn is_cancelled(&self) -> bool {
+        matches!(self, Self::Cancelled) || matches!(self, Self::Data(error) if error.is_cancelled())
+    }
+
     pub(super) fn disk(error: std::io::Error) -> Self {
         Self::Disk(error.to_string())
     }

@@ -11,9 +11,10 @@ use serde::{Deserialize, Serialize};
 use super::{default_choice::sized, error::FeaturesError, extraction::of_image_files};
 use crate::{
     data::{
-        BackboneId, FileHash, PHOTO_SIDE, Watch, counted, images_below, listed_names, shorter_side,
-        visit_images,
+        BackboneId, FileHash, PHOTO_SIDE, TryWatch, counted, images_below, listed_names,
+        shorter_side, visit_images,
     },
+    env::Env,
     spec::{feature_count, is_usable},
     text::position,
 };
@@ -188,10 +189,11 @@ impl Listing {
 impl FeatureUpload {
     /// Computes the features of the photos in a folder or an archive, and returns remarks on those left out.
     pub(crate) fn of_folder(
+        env: &Env,
         folder: &Path,
         classes: &HostClasses,
         backbone: &BackboneId,
-        watch: &mut Watch<'_>,
+        watch: &mut TryWatch<'_>,
     ) -> Result<(Self, Vec<String>), FeaturesError> {
         let mut listing = Listing::of(folder, classes)?;
         let own_side = listing.sides.iter().copied().max().unwrap_or(PHOTO_SIDE);
@@ -205,7 +207,7 @@ impl FeatureUpload {
             // A file that cannot be read again counts as unusable below.
             let _ = images_below(folder, &mut |_, file| file.into_iter().for_each(&mut *take_file));
         };
-        let computed = of_image_files(&files, &backbone, &mut visit, watch)?;
+        let computed = of_image_files(env, &files, &backbone, &mut visit, watch)?;
         let mut records = Vec::new();
         let mut tags = Vec::new();
         for ((file, photo), features) in listing.photos.iter().zip(computed) {

@@ -13,6 +13,7 @@ use super::{
 use crate::{
     cache::models,
     data::BackboneId,
+    env::Env,
     spec::{Features, HubName, named_weights, text_description},
 };
 
@@ -25,13 +26,15 @@ pub(crate) enum Fallback {
 
 /// The weights that `--features` names.
 pub(crate) fn resolve(
+    env: &Env,
     features: &Features,
     fallback: Fallback,
 ) -> Result<Option<BackboneId>, FeaturesError> {
     if *features == Features::Resnet18 {
-        return Ok(Some(resnet_weights(fallback)));
+        return Ok(Some(resnet_weights(env, fallback)));
     }
-    let networks: Result<Vec<_>, _> = parts(features).into_iter().map(resolve_one).collect();
+    let networks: Result<Vec<_>, _> =
+        parts(features).into_iter().map(|path| resolve_one(env, path)).collect();
     let networks = networks?;
     if networks.iter().any(|network| text_description(network).is_some()) {
         return Err(FeaturesError::NoTexts);
@@ -40,9 +43,12 @@ pub(crate) fn resolve(
 }
 
 /// The same for a table.
-pub(crate) fn resolve_for_text(features: &Features) -> Result<BackboneId, FeaturesError> {
+pub(crate) fn resolve_for_text(
+    env: &Env,
+    features: &Features,
+) -> Result<BackboneId, FeaturesError> {
     let [path] = parts(features)[..] else { return Err(FeaturesError::NotImages) };
-    Some(resolve_one(path)?)
+    Some(resolve_one(env, path)?)
         .filter(|id| text_description(id).is_some())
         .ok_or(FeaturesError::NotImages)
 }
@@ -63,60 +69,61 @@ fn hub_name(part: &Path) -> Option<HubName> {
     HubName::from_typed(part.to_str()?).filter(|_| !part.exists())
 }
 
-fn weights_of(name: &HubName) -> Option<BackboneId> {
+fn weights_of(env: &Env, name: &HubName) -> Option<BackboneId> {
     let name = name.to_string();
-    named_weights(&name).or_else(|| pinned(&name))
+    named_weights(&name).or_else(|| pinned(env, &name))
 }
 
 /// The repositories that must be downloaded before these features can be resolved.
-pub(crate) fn unpinned_names(features: &Features) -> Vec<HubName> {
+pub(crate) fn unpinned_names(env: &Env, features: &Features) -> Vec<HubName> {
     parts(features)
         .into_iter()
         .filter_map(hub_name)
-        .filter(|name| weights_of(name).is_none())
+        .filter(|name| weights_of(env, name).is_none())
         .collect()
 }
 
 /// The networks of these features that are known without a download.
-pub(crate) fn known_networks(features: &Features) -> Vec<BackboneId> {
-    match resolve(features, Fallback::Refused) {
+pub(crate) fn known_networks(env: &Env, features: &Features) -> Vec<BackboneId> {
+    match resolve(env, features, Fallback::Refused) {
         Ok(weights) => weights.into_iter().collect(),
-        Err(_) => parts(features).into_iter().flat_map(resolve_one).collect(),
+        Err(_) => parts(features).into_iter().flat_map(|path| resolve_one(env, path)).collect(),
     }
 }
 
 /// The name of a network or of a repository, the hash of a published or cached file, or a path.
-fn resolve_one(path: &Path) -> Result<BackboneId, FeaturesError> {
+fn resolve_one(env: &Env, path: &Path) -> Result<BackboneId, FeaturesError> {
     if let Some(name) = hub_name(path) {
         let reason = "it is no folder, and has not been downloaded; name a folder, or let `ffp2p train` download it once".to_owned();
-        return weights_of(&name).ok_or(FeaturesError::File { path: path.to_owned(), reason });
+        return weights_of(env, &name).ok_or(FeaturesError::File { path: path.to_owned(), reason });
     }
     let name = path.to_str().filter(|name| !name.contains(['+', '/']));
     let hash = name.filter(|name| Hash::from_hex(name).is_some());
     if let Some(id) = name.and_then(named_weights).or_else(|| weights_with_hash(hash?)) {
         return Ok(id);
     }
-    let cached = hash.and_then(|hash| models::model_path(hash).ok()).filter(|path| path.exists());
-    import(cached.as_deref().unwrap_or(path))
+    let cached =
+        hash.and_then(|hash| models::model_path(env, hash).ok()).filter(|path| path.exists());
+    import(env, cached.as_deref().unwrap_or(path))
 }
 
 /// The weights that `--features resnet18` means.
-pub(crate) fn resnet_weights(fallback: Fallback) -> BackboneId {
-    best_at_hand(BackboneId::torchvision(), fallback)
+pub(crate) fn resnet_weights(env: &Env, fallback: Fallback) -> BackboneId {
+    best_at_hand(env, BackboneId::torchvision(), fallback)
 }
 
 /// The weights that give photos their features.
-pub(crate) fn default_weights(fallback: Fallback) -> BackboneId {
+pub(crate) fn default_weights(env: &Env, fallback: Fallback) -> BackboneId {
     let best = named_weights(&Features::for_photos().to_string());
-    best_at_hand(best.expect("the default networks are published"), fallback)
+    best_at_hand(env, best.expect("the default networks are published"), fallback)
 }
 
-fn best_at_hand(best: BackboneId, fallback: Fallback) -> BackboneId {
-    if fallback == Fallback::Refused || missing_networks(&best).is_empty() {
+fn best_at_hand(env: &Env, best: BackboneId, fallback: Fallback) -> BackboneId {
+    if fallback == Fallback::Refused || missing_networks(env, &best).is_empty() {
         return best;
     }
     let earlier = [BackboneId::torchvision(), BackboneId::resnet18()];
-    earlier.into_iter().find(|weights| cached_file(weights).is_some()).unwrap_or(best)
+    earlier.into_iter().find(|weights| cached_file(env, weights).is_some()).unwrap_or(best)
 }
 
 #[cfg(test)]
@@ -133,11 +140,17 @@ mod tests {
             ("resnet18-i8+dinov2", 4032),
         ] {
             let asked = Features::from(name.to_owned());
-            let id = resolve(&asked, Fallback::Refused).unwrap().unwrap().with_stages(224);
+            let id = resolve(Env::process(), &asked, Fallback::Refused)
+                .unwrap()
+                .unwrap()
+                .with_stages(224);
             assert_eq!((Features::of(&id), feature_count(&id)), (asked, features));
         }
         for wrong in ["dinov2+", "+dinov2", "dinov2+none", "dinov2+dinov2+dinov2"] {
-            assert!(resolve(&wrong.to_owned().into(), Fallback::Refused).is_err(), "{wrong}");
+            assert!(
+                resolve(Env::process(), &wrong.to_owned().into(), Fallback::Refused).is_err(),
+                "{wrong}"
+            );
         }
     }
 }

@@ -14,9 +14,10 @@ use ffp2p_files::atomic_file;
 use super::{error::FeaturesError, extraction::of_image_files};
 use crate::{
     data::{
-        BackboneId, Data, FeatureRow, FileHash, Hints, MAX_FILE, Reading, Remark, Source, Watch,
+        BackboneId, Data, FeatureRow, FileHash, Hints, MAX_FILE, Reading, Remark, Source, TryWatch,
         counted,
     },
+    env::Env,
     spec::{feature_count, is_usable},
 };
 
@@ -110,9 +111,10 @@ impl Pooled {
     /// computed, and their hashes stand in for them.
     pub(crate) fn read(
         &self,
+        env: &Env,
         reading: &Reading,
         hints: &Hints,
-        watch: Option<&mut Watch<'_>>,
+        watch: Option<&mut TryWatch<'_>>,
     ) -> Result<Data, FeaturesError> {
         let row = |example: &Example, file: FileHash, features| FeatureRow {
             file,
@@ -142,7 +144,7 @@ impl Pooled {
                 .for_each(|bytes| offer(&bytes));
         };
         let computed = match watch {
-            Some(watch) => of_image_files(&files, &self.backbone, &mut visit, watch)?,
+            Some(watch) => of_image_files(env, &files, &self.backbone, &mut visit, watch)?,
             None => {
                 let width = feature_count(&self.backbone);
                 files

@@ -5,7 +5,8 @@ use std::io;
 use super::{default_choice::suits_jpeg, error::FeaturesError};
 use crate::{
     cache::files::scratch_store,
-    data::{Data, Frame, JpegWriter, Source, StoredRows, Watch, rescaled},
+    data::{Data, Frame, JpegWriter, Source, StoredRows, TryWatch, rescaled},
+    env::Env,
     spec::{Spec, SpecBuilder},
     system::pool::Pool,
 };
@@ -67,60 +68,59 @@ impl PhotoStorage {
 
 /// Sets that are not image files are resized from their own pixels.
 pub(crate) fn reduce(
+    env: &Env,
     images: &Data,
     source: &Source,
     frame: Frame,
     storage: PhotoStorage,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Data, FeaturesError> {
     let count = images.sample_count();
     if storage == PhotoStorage::Jpeg {
         let mut files =
-            JpegWriter::new(scratch_store(), count, frame).map_err(FeaturesError::disk)?;
-        store_each(images, source, frame, watch, |sample, photo| files.put(sample, photo))?;
+            JpegWriter::new(scratch_store(env), count, frame).map_err(FeaturesError::disk)?;
+        store_each(env, images, source, frame, watch, |sample, photo| files.put(sample, photo))?;
         return Ok(images.with_jpeg_photos(&files));
     }
     let mut rows =
-        StoredRows::new(scratch_store(), count, frame.values()).map_err(FeaturesError::disk)?;
-    store_each(images, source, frame, watch, |sample, photo| rows.put(&[sample], photo))?;
+        StoredRows::new(scratch_store(env), count, frame.values()).map_err(FeaturesError::disk)?;
+    store_each(env, images, source, frame, watch, |sample, photo| rows.put(&[sample], photo))?;
     let photos = images.with_photos(frame, &rows);
-    let compact = (storage == PhotoStorage::Compact).then(|| compact(images, &photos, frame));
+    let compact = (storage == PhotoStorage::Compact).then(|| compact(env, images, &photos, frame));
     Ok(compact.flatten().unwrap_or(photos))
 }
 
 fn store_each(
+    env: &Env,
     images: &Data,
     source: &Source,
     frame: Frame,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
     mut store: impl FnMut(usize, &[u8]) -> io::Result<()>,
 ) -> Result<(), FeaturesError> {
     let count = images.sample_count();
     let mut done = 0;
-    let mut written = Ok(());
-    images.each_photo(
-        &Vec::from_iter(0..count),
-        frame,
-        Pool::default_threads(1),
-        &mut |sample, photo| {
-            written = store(sample, &photo);
-            done += 1;
-            watch(done, count);
-            written.is_ok()
-        },
-    )?;
-    written.map_err(FeaturesError::disk)?;
+    let mut outcome = Ok(());
+    images.each_photo(&Vec::from_iter(0..count), frame, env.threads(), &mut |sample, photo| {
+        outcome = store(sample, &photo).map_err(FeaturesError::disk);
+        done += 1;
+        if let Err(cancelled) = watch(done, count) {
+            outcome = Err(cancelled.into());
+        }
+        outcome.is_ok()
+    })?;
+    outcome?;
     if done < count { Err(FeaturesError::changed(Some(source))) } else { Ok(()) }
 }
 
 /// The same set, with its photos stored at the size of their files. `None` unless enlarging those gives every pixel back.
-fn compact(images: &Data, photos: &Data, frame: Frame) -> Option<Data> {
+fn compact(env: &Env, images: &Data, photos: &Data, frame: Frame) -> Option<Data> {
     let small = Frame::whole(images.usual_side());
     if small.side() >= frame.side() || images.has_oblong_files() {
         return None;
     }
     let count = images.sample_count();
-    let mut rows = StoredRows::new(scratch_store(), count, small.values()).ok()?;
+    let mut rows = StoredRows::new(scratch_store(env), count, small.values()).ok()?;
     let mut done = 0;
     let mut keep = |sample, photo: Vec<u8>| {
         let is_kept = rescaled(&photo, small, frame) == photos.sample(sample)
@@ -128,8 +128,6 @@ fn compact(images: &Data, photos: &Data, frame: Frame) -> Option<Data> {
         done += usize::from(is_kept);
         is_kept
     };
-    images
-        .each_photo(&Vec::from_iter(0..count), small, Pool::default_threads(1), &mut keep)
-        .ok()?;
+    images.each_photo(&Vec::from_iter(0..count), small, env.threads(), &mut keep).ok()?;
     (done == count).then(|| images.with_photos(frame, &rows))
 }

@@ -21,6 +21,7 @@ use super::{
 use crate::{
     cache::models,
     data::{BackboneId, PHOTO_SIDE, memory, rescaled},
+    env::Env,
     ff::{Fidelity, FrozenNetwork, NumberFormat, Pretrained, ResNet, Tensor, Workers as _},
     spec::{is_usable, origin_of, pretrained_of, text_description, weights_for},
     system::pool::Pool,
@@ -49,7 +50,7 @@ impl Backbone {
     /// # Errors
     /// If it is no such network, or cannot be cached.
     pub fn import(path: impl AsRef<Path>) -> Result<Arc<Self>, FeaturesError> {
-        Self::cached(&import(path.as_ref())?)
+        Self::cached(&import(Env::process(), path.as_ref())?)
     }
 
     /// The backbone with this id, from the user's cache. Unused tensors are ignored, so that its models keep their answers.
@@ -57,11 +58,15 @@ impl Backbone {
     /// # Errors
     /// If it is not there.
     pub fn cached(id: &BackboneId) -> Result<Arc<Self>, FeaturesError> {
-        // Copying its `ResNet` takes longer than a photo.
-        loaded_networks::recent_or_load(id.weights(), 1, || Self::load(id))
+        Self::cached_in(Env::process(), id)
     }
 
-    fn load(id: &BackboneId) -> Result<Self, FeaturesError> {
+    pub(crate) fn cached_in(env: &Env, id: &BackboneId) -> Result<Arc<Self>, FeaturesError> {
+        // Copying its `ResNet` takes longer than a photo.
+        env.loaded().backbone.latest_or_load(id.weights(), || Self::load(env, id))
+    }
+
+    fn load(env: &Env, id: &BackboneId) -> Result<Self, FeaturesError> {
         let weights = id.weights();
         let wrong = |reason| FeaturesError::File { path: id.hash().into(), reason };
         if text_description(id).is_some() {
@@ -72,12 +77,12 @@ impl Backbone {
                 "this version does not know its network; install a newer one".into(),
             ));
         }
-        loaded_networks::check_memory(&weights)?;
+        loaded_networks::check_memory(env, &weights)?;
         let mut networks = Vec::new();
         for network in weights.networks() {
             // The advice has to name every file that is missing.
-            let explain = |error| require_files(&weights).err().unwrap_or(error);
-            networks.push(cached_network(&network).map_err(explain)?);
+            let explain = |error| require_files(env, &weights).err().unwrap_or(error);
+            networks.push(cached_network(env, &network).map_err(explain)?);
         }
         let resnet = networks.iter().find_map(|network| ResNet::of(network));
         Ok(Self { id: weights, networks, resnet })
@@ -157,18 +162,19 @@ pub(super) fn in_parts(
     pool.map(&parts, |part| features(part)).concat()
 }
 
-pub(super) fn import(path: &Path) -> Result<BackboneId, FeaturesError> {
-    let of_folder = |folder: &Path| ModelFolder::import(folder).map_err(|error| error.to_string());
+pub(super) fn import(env: &Env, path: &Path) -> Result<BackboneId, FeaturesError> {
+    let of_folder =
+        |folder: &Path| ModelFolder::import(env, folder).map_err(|error| error.to_string());
     let own_folder =
         path.parent().filter(|folder| path.ends_with(WEIGHTS) && folder.join(CONFIG).is_file());
     let imported = match path.is_dir() {
         true => of_folder(path),
-        false => import_file(path).or_else(|reason| own_folder.map_or(Err(reason), of_folder)),
+        false => import_file(env, path).or_else(|reason| own_folder.map_or(Err(reason), of_folder)),
     };
     imported.map_err(|reason| FeaturesError::File { path: path.to_owned(), reason })
 }
 
-fn import_file(path: &Path) -> Result<BackboneId, String> {
+fn import_file(env: &Env, path: &Path) -> Result<BackboneId, String> {
     let too_large =
         || format!("it is larger than ResNet-18 and the small DINOv2; {NAME_ITS_FOLDER}");
     // A pipe has no length.
@@ -199,23 +205,27 @@ fn import_file(path: &Path) -> Result<BackboneId, String> {
         None => weights_for(recognize(&bytes)?, BackboneId::of(&bytes)),
     };
     if text_description(&id).is_none() {
-        loaded_networks::find_or_load(&id, || parse(pretrained_of(&id), &bytes))?;
+        loaded_networks::find_or_load(env, &id, || parse(pretrained_of(&id), &bytes))?;
     }
-    models::keep_model(blob_of(&id), &bytes)
+    models::keep_model(env, blob_of(&id), &bytes)
         .map_err(|error| ImportError::Cache(error).to_string())?;
     Ok(id)
 }
 
 /// One network, from memory or else from the user's cache.
-pub(super) fn cached_network(id: &BackboneId) -> Result<Arc<FrozenNetwork>, FeaturesError> {
-    loaded_networks::find_or_load(id, || parse_cached(pretrained_of(id), id))
+pub(super) fn cached_network(
+    env: &Env,
+    id: &BackboneId,
+) -> Result<Arc<FrozenNetwork>, FeaturesError> {
+    loaded_networks::find_or_load(env, id, || parse_cached(env, pretrained_of(id), id))
 }
 
 pub(super) fn parse_cached(
+    env: &Env,
     pretrained: Pretrained,
     id: &BackboneId,
 ) -> Result<FrozenNetwork, FeaturesError> {
-    parse(pretrained, &weights_file(id)?)
+    parse(pretrained, &weights_file(env, id)?)
         .map_err(|reason| FeaturesError::File { path: id.hash().into(), reason })
 }
 
@@ -306,59 +316,63 @@ fn copied_name(id: &BackboneId) -> String {
 }
 
 /// The file of one network, if the cache has it.
-pub(crate) fn cached_file(id: &BackboneId) -> Option<Bytes> {
-    let copied = || models::read_verified(&models::model_path(&copied_name(id)).ok()?, blob_of(id));
-    models::kept_model(blob_of(id)).or_else(copied)
+pub(crate) fn cached_file(env: &Env, id: &BackboneId) -> Option<Bytes> {
+    let copied = || {
+        models::read_verified(env, &models::model_path(env, &copied_name(id)).ok()?, blob_of(id))
+    };
+    models::kept_model(env, blob_of(id)).or_else(copied)
 }
 
 /// That file, or else its compact form.
-fn loadable_file(id: &BackboneId) -> Option<Bytes> {
-    cached_file(id).or_else(|| models::kept_model(compact_blob(id)?))
+fn loadable_file(env: &Env, id: &BackboneId) -> Option<Bytes> {
+    cached_file(env, id).or_else(|| models::kept_model(env, compact_blob(id)?))
 }
 
-fn is_loadable(id: &BackboneId) -> bool {
+fn is_loadable(env: &Env, id: &BackboneId) -> bool {
     let blobs = [Some(blob_of(id)), compact_blob(id)];
-    blobs.into_iter().flatten().any(models::is_known_intact) || loadable_file(id).is_some()
+    blobs.into_iter().flatten().any(|blob| models::is_known_intact(env, blob))
+        || loadable_file(env, id).is_some()
 }
 
 /// As [`loadable_file`], with advice if it is missing. A model also finds it in the cache of its job.
-pub(crate) fn weights_file(id: &BackboneId) -> Result<Bytes, FeaturesError> {
-    let by_hash = |blob: BlobRef| models::kept_by_job(&blob.hash.to_string(), blob);
-    loadable_file(id)
+pub(crate) fn weights_file(env: &Env, id: &BackboneId) -> Result<Bytes, FeaturesError> {
+    let by_hash = |blob: BlobRef| models::kept_by_job(env, &blob.hash.to_string(), blob);
+    loadable_file(env, id)
         .or_else(|| by_hash(blob_of(id)))
-        .or_else(|| models::kept_by_job(&copied_name(id), blob_of(id)))
+        .or_else(|| models::kept_by_job(env, &copied_name(id), blob_of(id)))
         .or_else(|| by_hash(compact_blob(id)?))
-        .ok_or_else(|| missing(&id.weights()))
+        .ok_or_else(|| missing(env, &id.weights()))
 }
 
 /// Fails with advice if the cache lacks a network of this backbone.
-pub(crate) fn require_files(id: &BackboneId) -> Result<(), FeaturesError> {
-    if missing_networks(id).is_empty() { Ok(()) } else { Err(missing(&id.weights())) }
+pub(crate) fn require_files(env: &Env, id: &BackboneId) -> Result<(), FeaturesError> {
+    if missing_networks(env, id).is_empty() { Ok(()) } else { Err(missing(env, &id.weights())) }
 }
 
 /// The networks of a backbone that the cache lacks.
-pub(crate) fn missing_networks(id: &BackboneId) -> Vec<BackboneId> {
+pub(crate) fn missing_networks(env: &Env, id: &BackboneId) -> Vec<BackboneId> {
     let mut missing: Vec<_> =
-        id.weights().networks().filter(|network| !is_loadable(network)).collect();
+        id.weights().networks().filter(|network| !is_loadable(env, network)).collect();
     // If two share their weights, the published file serves both.
     missing.sort_by_key(|network| compact_blob(network).is_some());
     missing.dedup_by_key(|network| blob_of(network));
     missing
 }
 
-fn shown_place(name: String) -> String {
-    models::model_path(&name).map_or(name, |path| shown_path(&path))
+fn shown_place(env: &Env, name: String) -> String {
+    models::model_path(env, &name).map_or(name, |path| shown_path(&path))
 }
 
 /// The address on the hub and the place in the cache of each published file that is missing.
-pub(crate) fn manual_downloads(id: &BackboneId) -> Vec<(String, String)> {
+pub(crate) fn manual_downloads(env: &Env, id: &BackboneId) -> Vec<(String, String)> {
     let download = |id: &BackboneId| {
-        HubFile::of(id).map(|file| (file.address(HUB, file.revision), shown_place(copied_name(id))))
+        HubFile::of(id)
+            .map(|file| (file.address(HUB, file.revision), shown_place(env, copied_name(id))))
     };
-    missing_networks(id).iter().filter_map(download).collect()
+    missing_networks(env, id).iter().filter_map(download).collect()
 }
 
-fn missing(id: &BackboneId) -> FeaturesError {
+fn missing(env: &Env, id: &BackboneId) -> FeaturesError {
     let copy = |id: &BackboneId| {
         if id.encoder().is_some() {
             let name = origin_of(id).map_or_else(
@@ -371,19 +385,19 @@ fn missing(id: &BackboneId) -> FeaturesError {
             );
             return format!(
                 "{} ({name}, {}) from a machine that has it",
-                shown_place(id.hash().to_owned()),
+                shown_place(env, id.hash().to_owned()),
                 megabytes(id.size())
             );
         }
 
-        let (what, place) = manual_downloads(id).pop().unwrap_or_else(|| {
+        let (what, place) = manual_downloads(env, id).pop().unwrap_or_else(|| {
             (
                 "the file that --features named for the training".to_owned(),
-                shown_place(id.hash().to_owned()),
+                shown_place(env, id.hash().to_owned()),
             )
         });
         format!("{what} ({}) to {place}", megabytes(id.size()))
     };
-    let copies: Vec<String> = missing_networks(id).iter().map(copy).collect();
+    let copies: Vec<String> = missing_networks(env, id).iter().map(copy).collect();
     FeaturesError::Missing { id: id.clone(), advice: format!("copy {}", copies.join(" and ")) }
 }

@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     data::{FileHash, Journal},
+    env::Env,
     ff::{Fidelity, Rounding},
 };
 
@@ -42,12 +43,17 @@ fn key_of(sample: &FileHash) -> u128 {
 
 impl AnswerJournal {
     /// `model` is the hash of its whole file.
-    pub(crate) fn open(model: Hash, fidelity: Fidelity, audit_percent: u64) -> io::Result<Self> {
+    pub(crate) fn open(
+        env: &Env,
+        model: Hash,
+        fidelity: Fidelity,
+        audit_percent: u64,
+    ) -> io::Result<Self> {
         // Another version may correct an answer.
         let version = env!("CARGO_PKG_VERSION");
         let key = format!("{version} {model} {fidelity:?} {}", Rounding::measured());
-        let folder = JournalFolder::new(PREFIX, key.as_bytes())?;
-        folder.claim()?;
+        let folder = JournalFolder::new(env, PREFIX, key.as_bytes())?;
+        folder.claim(env)?;
         let this = Self {
             own: folder.journal(ANSWER_JOURNAL)?,
             of_helpers: folder.journal(HELPER_JOURNAL)?,
@@ -62,8 +68,8 @@ impl AnswerJournal {
         Ok(this)
     }
 
-    pub(crate) fn temporary() -> Self {
-        let folder = scratch_folder();
+    pub(crate) fn temporary(env: &Env) -> Self {
+        let folder = scratch_folder(env);
         Self {
             folder: None,
             is_durable: false.into(),

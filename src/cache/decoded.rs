@@ -18,6 +18,7 @@ use super::{
 };
 use crate::{
     data::{Data, FileHash, disk_room},
+    env::Env,
     system::pool::Pool,
 };
 
@@ -113,8 +114,8 @@ fn file_list(cache: &Cache, id: &str, stamp: &str) -> Option<PathBuf> {
 }
 
 /// Removes the cached sets that have one of these image files, or one of these ids.
-pub(crate) fn forget_sets(images: &BTreeSet<FileHash>, ids: &[String]) {
-    let Ok(cache) = Cache::of_user() else { return };
+pub(crate) fn forget_sets(env: &Env, images: &BTreeSet<FileHash>, ids: &[String]) {
+    let Ok(cache) = Cache::of(env) else { return };
     for (path, Entry { id, stamp }) in entries(&cache).into_iter().flatten() {
         let Some(folder) = cache.folder(&id) else { continue };
         let list = file_list(&cache, &id, &stamp).and_then(|list| fs::read(list).ok());

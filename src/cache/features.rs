@@ -21,6 +21,7 @@ use super::{
 };
 use crate::{
     data::{BackboneId, FileHash},
+    env::{Cancelled, Env},
     ff::{Pretrained, Rounding},
     spec::{feature_bytes, has_imported_encoder, pretrained_of},
 };
@@ -118,26 +119,30 @@ impl Drop for Claim {
 
 impl FeatureCache {
     /// It lies among the data sets, so `ffp2p data` lists and removes it.
-    pub(crate) fn of_user(backbone: &BackboneId) -> io::Result<Self> {
-        Self::of_origin(backbone, "")
+    pub(crate) fn of_own(env: &Env, backbone: &BackboneId) -> io::Result<Self> {
+        Self::of_origin(env, backbone, "")
     }
 
     /// The cache of the features that other machines have computed.
-    pub(crate) fn of_helpers(backbone: &BackboneId) -> io::Result<Self> {
-        Self::of_origin(backbone, " by helpers")
+    pub(crate) fn of_helpers(env: &Env, backbone: &BackboneId) -> io::Result<Self> {
+        Self::of_origin(env, backbone, " by helpers")
     }
 
     /// One for each network. The first shares its cache with that network alone, if it sees the same pixels.
-    pub(crate) fn of_networks(backbone: &BackboneId) -> io::Result<Vec<Self>> {
+    pub(crate) fn of_networks(env: &Env, backbone: &BackboneId) -> io::Result<Vec<Self>> {
         Self::origins(backbone)
-            .map(|(network, origin)| Self::of_origin(&network, &origin))
+            .map(|(network, origin)| Self::of_origin(env, &network, &origin))
             .collect()
     }
 
     /// How many of these photos have the features of all networks. It creates no cache.
-    pub(crate) fn count_cached<T>(backbone: &BackboneId, keys: &BTreeMap<FileHash, T>) -> usize {
+    pub(crate) fn count_cached<T>(
+        env: &Env,
+        backbone: &BackboneId,
+        keys: &BTreeMap<FileHash, T>,
+    ) -> usize {
         let count = |(network, origin): (BackboneId, String)| {
-            Some(Self::if_present(&network, &origin)?.look_up(keys).len())
+            Some(Self::if_present(env, &network, &origin)?.look_up(keys).len())
         };
         Self::origins(backbone).map(count).min().flatten().unwrap_or(0)
     }
@@ -156,23 +161,23 @@ impl FeatureCache {
     }
 
     /// The records of two networks together, if version 0.6.0 or an earlier one has left any.
-    pub(crate) fn of_earlier_pair(backbone: &BackboneId) -> Option<Self> {
+    pub(crate) fn of_earlier_pair(env: &Env, backbone: &BackboneId) -> Option<Self> {
         backbone.networks().nth(1)?;
-        Self::if_present(backbone, "")
+        Self::if_present(env, backbone, "")
     }
 
-    fn if_present(backbone: &BackboneId, origin: &str) -> Option<Self> {
-        let path = Self::folder(backbone, origin).ok()?.join(CONTENT);
-        path.exists().then(|| Self::of_origin(backbone, origin).ok())?
+    fn if_present(env: &Env, backbone: &BackboneId, origin: &str) -> Option<Self> {
+        let path = Self::folder(env, backbone, origin).ok()?.join(CONTENT);
+        path.exists().then(|| Self::of_origin(env, backbone, origin).ok())?
     }
 
-    fn of_origin(backbone: &BackboneId, origin: &str) -> io::Result<Self> {
-        let folder = Self::folder(backbone, origin)?;
+    fn of_origin(env: &Env, backbone: &BackboneId, origin: &str) -> io::Result<Self> {
+        let folder = Self::folder(env, backbone, origin)?;
         claim_private_folder(&folder)?;
         Self::open(&folder.join(CONTENT), feature_bytes(backbone))
     }
 
-    fn folder(backbone: &BackboneId, origin: &str) -> io::Result<PathBuf> {
+    fn folder(env: &Env, backbone: &BackboneId, origin: &str) -> io::Result<PathBuf> {
         let kind = folder_prefix(backbone);
         let side = backbone.side().map_or_else(String::new, |side| format!(" {side}"));
         let fit = if backbone.frame().is_squeezed() { " squeezed" } else { "" };
@@ -191,7 +196,7 @@ impl FeatureCache {
             key.extend(named.map(|network| pretrained_of(&network).name));
         }
         let name = format!("{kind}{}", &blake3::hash(key.as_bytes()).to_hex()[..SHORT_HASH]);
-        Ok(data_folder()?.join(name))
+        Ok(data_folder(env)?.join(name))
     }
 
     fn open(path: &Path, features: usize) -> io::Result<Self> {
@@ -217,8 +222,8 @@ impl FeatureCache {
         &self,
         keys: &blake3::Hash,
         sleep: fn(Duration),
-        mut progress: impl FnMut() -> u64,
-    ) -> Option<Claim> {
+        mut progress: impl FnMut() -> Result<u64, Cancelled>,
+    ) -> Result<Option<Claim>, Cancelled> {
         let path = self.path.with_file_name(format!("{JOB}{keys}"));
         let mut latest = 0;
         let mut idle = 0;
@@ -228,19 +233,19 @@ impl FeatureCache {
                 Ok(mut lock) => {
                     // It only serves the warning below.
                     drop(lock.set_len(0).and_then(|()| write!(lock, "{}", std::process::id())));
-                    return Some(Claim { path, _lock: Some(lock) });
+                    return Ok(Some(Claim { path, _lock: Some(lock) }));
                 }
-                Err(TryLockError::Error(_)) => return Some(Claim { path, _lock: None }),
+                Err(TryLockError::Error(_)) => return Ok(Some(Claim { path, _lock: None })),
                 Err(TryLockError::WouldBlock) => {}
             }
-            let before = std::mem::replace(&mut latest, progress());
+            let before = std::mem::replace(&mut latest, progress()?);
             idle = if latest == before { idle + 1 } else { 0 };
             sleep(JOB_POLL);
         }
         let holder =
             holder_of(&path).map_or("another process".into(), |id| format!("process {id}"));
         tracing::warn!("{holder} has stalled on the same features, so this one computes them");
-        None
+        Ok(None)
     }
 
     fn lock(&self) -> io::Result<LockedFile> {
@@ -352,7 +357,7 @@ pub(crate) const KEY_START: usize = 16;
 
 /// Overwrites the records whose keys start with these, for every backbone. Records never move, so this needs no lock.
 #[cfg(feature = "net")]
-pub(crate) fn erase(keys: &std::collections::BTreeSet<[u8; KEY_START]>) {
+pub(crate) fn erase(env: &Env, keys: &std::collections::BTreeSet<[u8; KEY_START]>) {
     let erase = |path: &Path, len: usize| -> io::Result<()> {
         let mut file = File::options().write(true).open(path)?;
         let mut records = BufReader::new(File::open(path)?);
@@ -368,7 +373,7 @@ pub(crate) fn erase(keys: &std::collections::BTreeSet<[u8; KEY_START]>) {
         }
         Ok(())
     };
-    let sets = data_folder().and_then(std::fs::read_dir).into_iter().flatten().flatten();
+    let sets = data_folder(env).and_then(std::fs::read_dir).into_iter().flatten().flatten();
     for set in sets {
         if let Some(features) = features_in(&set.file_name().to_string_lossy()) {
             // The end of the file is an error too.
@@ -388,14 +393,14 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let cache = FeatureCache::open(&folder.path().join(CONTENT), FEATURES).unwrap();
         let keys = blake3::hash(b"photos");
-        let other = cache.claim(&keys, drop, || 0).unwrap();
+        let other = cache.claim(&keys, drop, || Ok(0)).unwrap().unwrap();
         assert!(cfg!(windows) || holder_of(&other.path) == Some(std::process::id()));
         let mut polls = 0;
         let progress = || {
             polls += 1;
-            polls.min(1000)
+            Ok(polls.min(1000))
         };
-        assert!(cache.claim(&keys, drop, progress).is_none());
+        assert!(cache.claim(&keys, drop, progress).unwrap().is_none());
         assert_eq!(polls, 1000 + u64::from(MAX_IDLE_POLLS));
     }
 

@@ -21,10 +21,7 @@ use std::{
 
 use ffp2p_files::{claim_private_folder, host::lockable};
 
-use crate::{
-    data::SampleStore,
-    system::{context::Context, folders::home_cache},
-};
+use crate::{data::SampleStore, env::Env};
 
 pub(super) const MODELS: &str = "models";
 pub(super) const DATA: &str = "data";
@@ -54,31 +51,26 @@ pub(super) const JOURNALS: &[&str] =
 /// Digits of a hash that name a folder.
 pub(crate) const SHORT_HASH: usize = 16;
 
-/// The job's own cache, or else the user's.
-fn root() -> io::Result<PathBuf> {
-    Context::current().cache().map_or_else(home_cache, |folder| Ok(folder.to_owned()))
-}
-
 /// The folder for model files. Hosts that share a home share it.
-pub(super) fn models_folder() -> io::Result<PathBuf> {
-    Ok(root()?.join(MODELS))
+pub(super) fn models_folder(env: &Env) -> io::Result<PathBuf> {
+    Ok(env.cache_folder()?.join(MODELS))
 }
 
 /// This host's folder for data sets and features.
-pub(super) fn data_folder() -> io::Result<PathBuf> {
-    Ok(lockable(root()?, "cache").join(DATA))
+pub(super) fn data_folder(env: &Env) -> io::Result<PathBuf> {
+    Ok(lockable(env.cache_folder()?, "cache").join(DATA))
 }
 
 /// Where samples lie that end with the process. The system's folder comes second, because it may be in memory.
-pub(crate) fn scratch_folder() -> PathBuf {
-    data_folder()
+pub(crate) fn scratch_folder(env: &Env) -> PathBuf {
+    data_folder(env)
         .ok()
         .filter(|folder| claim_private_folder(folder).is_ok())
         .unwrap_or_else(std::env::temp_dir)
 }
 
-pub(crate) fn scratch_store() -> SampleStore {
-    SampleStore::temporary(&scratch_folder())
+pub(crate) fn scratch_store(env: &Env) -> SampleStore {
+    SampleStore::temporary(&scratch_folder(env))
 }
 
 /// The start of a file, up to `limit` bytes.

@@ -8,7 +8,7 @@ use super::{
     files::{CONTENT, SHORT_HASH, data_folder},
     owned_files::{self, OwnedFiles},
 };
-use crate::data::Journal;
+use crate::{data::Journal, env::Env};
 
 /// Of each kind. A further folder replaces the one that was used longest ago.
 const MAX_FOLDERS: usize = 16;
@@ -20,13 +20,16 @@ pub(super) struct JournalFolder {
 
 impl JournalFolder {
     /// The `prefix` names its kind.
-    pub(super) fn new(prefix: &'static str, key: &[u8]) -> io::Result<Self> {
+    pub(super) fn new(env: &Env, prefix: &'static str, key: &[u8]) -> io::Result<Self> {
         let name = blake3::hash(key).to_hex();
-        Ok(Self { prefix, path: data_folder()?.join(format!("{prefix}{}", &name[..SHORT_HASH])) })
+        Ok(Self {
+            prefix,
+            path: data_folder(env)?.join(format!("{prefix}{}", &name[..SHORT_HASH])),
+        })
     }
 
-    pub(super) fn all(prefix: &'static str) -> Vec<Self> {
-        let entries = data_folder().and_then(fs::read_dir).into_iter().flatten().flatten();
+    pub(super) fn all(env: &Env, prefix: &'static str) -> Vec<Self> {
+        let entries = data_folder(env).and_then(fs::read_dir).into_iter().flatten().flatten();
         let is_ours = |entry: &fs::DirEntry| {
             entry
                 .file_name()
@@ -37,10 +40,10 @@ impl JournalFolder {
     }
 
     /// Creates it if need be, and makes it the latest of its kind.
-    pub(super) fn claim(&self) -> io::Result<()> {
+    pub(super) fn claim(&self, env: &Env) -> io::Result<()> {
         claim_private_folder(&self.path)?;
         open_private_file(&self.file(CONTENT))?.set_modified(SystemTime::now())?;
-        let mut others = Self::all(self.prefix);
+        let mut others = Self::all(env, self.prefix);
         others.retain(|other| other.path != self.path);
         others.sort_by_cached_key(|other| {
             other.file(CONTENT).metadata().and_then(|file| file.modified()).ok()

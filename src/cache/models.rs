@@ -5,73 +5,51 @@
 use std::{
     io,
     path::{Path, PathBuf},
-    sync::Arc,
     time::SystemTime,
 };
 
 use bytes::Bytes;
 use ffp2p_files::{atomic_file::replace_private, create_private_folder};
 use ffp2p_proto::{BlobRef, Hash, MAX_FIT_BYTES};
-use parking_lot::Mutex;
 
 use super::{
     files::{MODELS, models_folder, read_at_most},
     owned_files::{self, OwnedFiles},
 };
-use crate::system::context::Context;
+use crate::env::{Env, VerifiedFile};
 
 /// A run needs at most two pretrained networks, a quick model and an initial one.
 const MAX_FILES: usize = 4;
 
-/// What is known of a cache. Both lists have the latest first.
-#[derive(Default)]
-struct KnownFiles {
-    /// Those that the disk could not take.
-    in_memory: Mutex<Vec<(Hash, Bytes)>>,
-    /// Those on disk whose hashes were right.
-    verified: Mutex<Vec<Verified>>,
-}
-
-fn known() -> Arc<KnownFiles> {
-    Context::current().state()
-}
-
-struct Verified {
-    hash: Hash,
-    path: PathBuf,
-    modified: SystemTime,
-}
-
 /// Keeps a verified file for this process only.
-pub(crate) fn keep_in_memory(hash: Hash, file: Bytes) {
-    let known = known();
-    let mut files = known.in_memory.lock();
+pub(crate) fn keep_in_memory(env: &Env, hash: Hash, file: Bytes) {
+    let mut files = env.loaded().files_in_memory.lock();
     files.retain(|(other, _)| *other != hash);
     files.insert(0, (hash, file));
     files.truncate(MAX_FILES);
 }
 
 /// The place of the model file with this name.
-pub(crate) fn model_path(name: &str) -> io::Result<PathBuf> {
-    Ok(models_folder()?.join(name))
+pub(crate) fn model_path(env: &Env, name: &str) -> io::Result<PathBuf> {
+    Ok(models_folder(env)?.join(name))
 }
 
 /// Caches a model file under its hash.
-pub(crate) fn keep_model(blob: BlobRef, file: &[u8]) -> io::Result<()> {
-    if kept_model(blob).is_some() {
+pub(crate) fn keep_model(env: &Env, blob: BlobRef, file: &[u8]) -> io::Result<()> {
+    if kept_model(env, blob).is_some() {
         return Ok(());
     }
-    write_file(&blob.hash.to_string(), file)
+    write_file(env, &blob.hash.to_string(), file)
 }
 
 /// A small file that [`write_file`] has put beside the models.
-pub(crate) fn read_record(name: &str) -> Option<Vec<u8>> {
+pub(crate) fn read_record(env: &Env, name: &str) -> Option<Vec<u8>> {
     const MAX_BYTES: u64 = 4096;
-    read_at_most(&model_path(name).ok()?, MAX_BYTES)
+    read_at_most(&model_path(env, name).ok()?, MAX_BYTES)
 }
 
-pub(crate) fn write_file(name: &str, file: &[u8]) -> io::Result<()> {
-    let path = model_path(name)?;
+pub(crate) fn write_file(env: &Env, name: &str, file: &[u8]) -> io::Result<()> {
+    let path = model_path(env, name)?;
     path.parent().map_or(Ok(()), create_private_folder)?;
     replace_private(&path, file)?;
     owned_files::write(&path)
@@ -89,23 +67,28 @@ pub(crate) fn remove_if_ours(path: &Path) -> io::Result<()> {
 }
 
 /// The cached file, if it is intact.
-pub(crate) fn kept_model(blob: BlobRef) -> Option<Bytes> {
-    in_memory(blob.hash).or_else(|| read_verified(&model_path(&blob.hash.to_string()).ok()?, blob))
+pub(crate) fn kept_model(env: &Env, blob: BlobRef) -> Option<Bytes> {
+    in_memory(env, blob.hash)
+        .or_else(|| read_verified(env, &model_path(env, &blob.hash.to_string()).ok()?, blob))
 }
 
-pub(super) fn in_memory(name: Hash) -> Option<Bytes> {
-    known().in_memory.lock().iter().find(|(hash, _)| *hash == name).map(|(_, file)| file.clone())
+pub(super) fn in_memory(env: &Env, name: Hash) -> Option<Bytes> {
+    env.loaded()
+        .files_in_memory
+        .lock()
+        .iter()
+        .find(|(hash, _)| *hash == name)
+        .map(|(_, file)| file.clone())
 }
 
 /// The content of a file, if it is this blob.
-pub(crate) fn read_verified(path: &Path, blob: BlobRef) -> Option<Bytes> {
+pub(crate) fn read_verified(env: &Env, path: &Path, blob: BlobRef) -> Option<Bytes> {
     let modified = modified_at(path);
     let bytes = read_blob(path, blob);
-    let known = known();
-    let mut verified = known.verified.lock();
+    let mut verified = env.loaded().verified_files.lock();
     verified.retain(|file| file.path != path);
     if let Some(modified) = modified.filter(|_| bytes.is_some()) {
-        verified.insert(0, Verified { hash: blob.hash, path: path.to_owned(), modified });
+        verified.insert(0, VerifiedFile { hash: blob.hash, path: path.to_owned(), modified });
         verified.truncate(MAX_FILES);
     }
     bytes
@@ -115,17 +98,21 @@ fn read_blob(path: &Path, blob: BlobRef) -> Option<Bytes> {
     read_at_most(path, blob.size + 1).filter(|bytes| Hash::of(bytes) == blob.hash).map(Bytes::from)
 }
 
-/// The file of this name in one of the [`Context::job_caches`], if it is this blob.
-pub(crate) fn kept_by_job(name: &str, blob: BlobRef) -> Option<Bytes> {
+/// The file of this name in one of the [`Env::job_caches`], if it is this blob.
+pub(crate) fn kept_by_job(env: &Env, name: &str, blob: BlobRef) -> Option<Bytes> {
     let read = |cache: &PathBuf| read_blob(&cache.join(MODELS).join(name), blob);
-    Context::current().job_caches().iter().find_map(read)
+    env.job_caches().iter().find_map(read)
 }
 
 /// Whether this process has verified a file of this blob, which has not changed since. That saves hashing it just to
 /// learn that it is there.
-pub(crate) fn is_known_intact(blob: BlobRef) -> bool {
-    let is_unchanged = |file: &Verified| modified_at(&file.path) == Some(file.modified);
-    known().verified.lock().iter().any(|file| file.hash == blob.hash && is_unchanged(file))
+pub(crate) fn is_known_intact(env: &Env, blob: BlobRef) -> bool {
+    let is_unchanged = |file: &VerifiedFile| modified_at(&file.path) == Some(file.modified);
+    env.loaded()
+        .verified_files
+        .lock()
+        .iter()
+        .any(|file| file.hash == blob.hash && is_unchanged(file))
 }
 
 fn modified_at(path: &Path) -> Option<SystemTime> {
@@ -140,25 +127,25 @@ pub(crate) fn name(run: Hash) -> Hash {
     Hash(blake3::derive_key("ffp2p quick model", &run.0))
 }
 
-pub(crate) fn keep_computed(run: Hash, file: Bytes) {
-    if let Err(error) = write_file(&name(run).to_string(), &file) {
+pub(crate) fn keep_computed(env: &Env, run: Hash, file: Bytes) {
+    if let Err(error) = write_file(env, &name(run).to_string(), &file) {
         tracing::debug!(%error, "the quick model is not cached");
     }
-    keep_for_process(run, file);
+    keep_for_process(env, run, file);
 }
 
-pub(crate) fn keep_for_process(run: Hash, file: Bytes) {
-    keep_in_memory(name(run), file);
+pub(crate) fn keep_for_process(env: &Env, run: Hash, file: Bytes) {
+    keep_in_memory(env, name(run), file);
 }
 
 /// The one that this process has computed or checked.
-pub(crate) fn of_process(run: Hash) -> Option<Bytes> {
-    in_memory(name(run))
+pub(crate) fn of_process(env: &Env, run: Hash) -> Option<Bytes> {
+    in_memory(env, name(run))
 }
 
 /// The one on disk, which the caller has to check.
-pub(crate) fn computed(run: Hash) -> Option<Bytes> {
-    read(&model_path(&name(run).to_string()).ok()?)
+pub(crate) fn computed(env: &Env, run: Hash) -> Option<Bytes> {
+    read(&model_path(env, &name(run).to_string()).ok()?)
 }
 
 pub(crate) fn read(path: &Path) -> Option<Bytes> {
@@ -174,9 +161,12 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, b"weights").unwrap();
         let blob = BlobRef { hash: Hash::of(b"weights"), size: 7 };
-        assert!(!is_known_intact(blob));
-        assert!(read_verified(file.path(), blob).is_some() && is_known_intact(blob));
+        assert!(!is_known_intact(Env::process(), blob));
+        assert!(
+            read_verified(Env::process(), file.path(), blob).is_some()
+                && is_known_intact(Env::process(), blob)
+        );
         file.as_file().set_modified(SystemTime::UNIX_EPOCH).unwrap();
-        assert!(!is_known_intact(blob));
+        assert!(!is_known_intact(Env::process(), blob));
     }
 }

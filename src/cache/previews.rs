@@ -7,7 +7,10 @@ use super::{
     journal_folder::JournalFolder,
     owned_files::{self, OwnedFiles},
 };
-use crate::data::{FileHash, Workspace, holds_any_file};
+use crate::{
+    data::{FileHash, Workspace, holds_any_file},
+    env::Env,
+};
 
 const PREFIX: &str = "previews-";
 
@@ -19,12 +22,13 @@ const SPARE_ENTRIES: usize = 10_000;
 pub(crate) struct PreviewCache(JournalFolder);
 
 impl PreviewCache {
-    pub(crate) fn of(images: &Path) -> io::Result<Self> {
-        JournalFolder::new(PREFIX, images.canonicalize()?.as_os_str().as_encoded_bytes()).map(Self)
+    pub(crate) fn of(env: &Env, images: &Path) -> io::Result<Self> {
+        JournalFolder::new(env, PREFIX, images.canonicalize()?.as_os_str().as_encoded_bytes())
+            .map(Self)
     }
 
-    pub(crate) fn open(&self, workspace: Workspace) -> io::Result<Workspace> {
-        self.0.claim()?;
+    pub(crate) fn open(&self, env: &Env, workspace: Workspace) -> io::Result<Workspace> {
+        self.0.claim(env)?;
         Ok(workspace
             .with_journals(self.0.journal(PREVIEW_JOURNAL)?, self.0.journal(PHOTO_JOURNAL)?))
     }
@@ -42,11 +46,11 @@ impl PreviewCache {
     }
 
     /// Removes the journals that have one of these image files.
-    pub(crate) fn forget(files: &BTreeSet<FileHash>) {
+    pub(crate) fn forget(env: &Env, files: &BTreeSet<FileHash>) {
         let is_clean = |cache: &JournalFolder| {
             cache.journal(PREVIEW_JOURNAL).is_ok_and(|journal| !holds_any_file(&journal, files))
         };
-        JournalFolder::all(PREFIX)
+        JournalFolder::all(env, PREFIX)
             .iter()
             .filter(|cache| !is_clean(cache))
             .for_each(JournalFolder::remove);

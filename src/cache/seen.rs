@@ -10,7 +10,7 @@ use super::{
     files::{SEEN, data_folder, read_at_most},
     owned_files::{self, OwnedFiles},
 };
-use crate::data::Fingerprint;
+use crate::{data::Fingerprint, env::Env};
 
 /// Records that are kept. A further one replaces the oldest.
 const MAX_RECORDS: usize = 200;
@@ -18,21 +18,21 @@ const MAX_RECORDS: usize = 200;
 /// Holds a few sets of the largest size.
 const MAX_BYTES: u64 = 512 << 20;
 
-fn path_of(data_id: &str) -> io::Result<PathBuf> {
-    Ok(data_folder()?.join(SEEN).join(blake3::hash(data_id.as_bytes()).to_hex().as_str()))
+fn path_of(env: &Env, data_id: &str) -> io::Result<PathBuf> {
+    Ok(data_folder(env)?.join(SEEN).join(blake3::hash(data_id.as_bytes()).to_hex().as_str()))
 }
 
 /// The samples that a model of this data set has seen; empty if it was not trained from files on this machine.
-pub(crate) fn recorded(data_id: &str) -> BTreeSet<Fingerprint> {
-    let bytes = path_of(data_id).ok().and_then(|path| read_at_most(&path, MAX_BYTES));
+pub(crate) fn recorded(env: &Env, data_id: &str) -> BTreeSet<Fingerprint> {
+    let bytes = path_of(env, data_id).ok().and_then(|path| read_at_most(&path, MAX_BYTES));
     let bytes = bytes.unwrap_or_default();
     let (fingerprints, _) = bytes.as_chunks();
     fingerprints.iter().copied().collect()
 }
 
 /// Replaces the record of this data set.
-pub(crate) fn write(data_id: &str, seen: &BTreeSet<Fingerprint>) -> io::Result<()> {
-    let path = path_of(data_id)?;
+pub(crate) fn write(env: &Env, data_id: &str, seen: &BTreeSet<Fingerprint>) -> io::Result<()> {
+    let path = path_of(env, data_id)?;
     let folder = path.parent().unwrap_or(&path);
     create_private_folder(folder)?;
     replace_private(&path, &seen.iter().flatten().copied().collect::<Vec<u8>>())?;
@@ -45,7 +45,9 @@ pub(crate) fn write(data_id: &str, seen: &BTreeSet<Fingerprint>) -> io::Result<(
     oldest.try_for_each(|entry| OwnedFiles::at(&entry.path(), owned_files::records).delete())
 }
 
-pub(crate) fn forget(data_id: &str) {
+pub(crate) fn forget(env: &Env, data_id: &str) {
     // A record that stays only takes room.
-    drop(path_of(data_id).and_then(|path| OwnedFiles::at(&path, owned_files::records).delete()));
+    drop(
+        path_of(env, data_id).and_then(|path| OwnedFiles::at(&path, owned_files::records).delete()),
+    );
 }

@@ -21,9 +21,12 @@ use super::{
     files::{CONTENT, JOURNALS, MANIFEST, PARTIAL, SHORT_HASH, data_folder, read_at_most},
     owned_files::{self, OwnedFiles},
 };
-use crate::data::{
-    Data, SampleStore, kind_of,
-    manifest::{MAX_MANIFEST, Manifest, PIECE},
+use crate::{
+    data::{
+        Data, SampleStore, kind_of,
+        manifest::{MAX_MANIFEST, Manifest, PIECE},
+    },
+    env::Env,
 };
 
 /// A model file that is being fetched lies among the sets, as one of this kind.
@@ -62,7 +65,11 @@ impl Cache {
     /// # Errors
     /// If the user has no home.
     pub fn of_user() -> Result<Self, SharingError> {
-        let folder = data_folder().map_err(|error| SharingError::NoHome(error.to_string()))?;
+        Self::of(Env::process())
+    }
+
+    pub(crate) fn of(env: &Env) -> Result<Self, SharingError> {
+        let folder = data_folder(env).map_err(|error| SharingError::NoHome(error.to_string()))?;
         Ok(Self(folder))
     }
 

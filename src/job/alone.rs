@@ -8,6 +8,7 @@ use super::{
     preparation::{Mode, PreparedJob},
 };
 use crate::{
+    env::Env,
     events::{EventSink, progress::Tracker},
     model::{Model, Which},
     node::JoinError,
@@ -20,7 +21,6 @@ use crate::{
             opening::{NONE, OpenStore, open_store},
         },
     },
-    system::context::Context,
     train::{
         TrainError, TrainOptions,
         advice::report_duration,
@@ -35,6 +35,7 @@ use crate::{
 
 /// A prepared job whose store is open.
 pub(crate) struct LocalJob {
+    env: Env,
     pub(crate) config: RunConfig,
     pub(crate) run: Run,
     /// How it differs from the last run on the same files.
@@ -62,47 +63,56 @@ impl Job {
     /// cancelled. A store that fails during the training is only reported to `sink`.
     pub fn train(&self, sink: impl EventSink) -> Result<Model, JobError> {
         let mut sink = Tracker::new(Box::new(sink));
-        let context = self.context()?;
-        let control = context.control().clone();
-        let job = context
-            .cancellable(|| self.open(Mode::Alone, move || control.cancel(), &mut sink))
-            .map_err(JoinError::from)??;
-        let (model, _) = context.enter(|| job.train(Arc::default(), &mut sink))?;
+        let env = self.env()?;
+        let control = env.control().clone();
+        let job =
+            self.open(&env.interruptible(), Mode::Alone, move || control.cancel(), &mut sink)?;
+        let (model, _) = job.train(Arc::default(), &mut sink)?;
         Ok(model)
     }
 
     /// Prepares the run, opens its store, and records what resuming needs. `ffp2p stop` calls `stop`, if the job has the usual store.
     pub(crate) fn open(
         &self,
+        env: &Env,
         mode: Mode<'_>,
         stop: impl FnOnce() + Send + 'static,
         sink: &mut dyn EventSink,
     ) -> Result<LocalJob, JoinError> {
+        env.check()?;
         let is_project = matches!(mode, Mode::Project(_));
         if let Some(name) = self.config.run_name().filter(|_| !is_project) {
             sink.on_run_name(&name);
         }
-        let catalogue = Catalogue::of_user();
+        let catalogue = Catalogue::of(env);
         let listing = self.store.is_none().then(|| catalogue.list_solo(sink.gauge(), stop));
-        let PreparedJob { config, run, scope, ticket, .. } = self.prepare(mode, sink)?;
-        let threads = self.thread_count();
+        let PreparedJob { config, run, scope, ticket, .. } = self.prepare(env, mode, sink)?;
+        let threads = self.thread_count(env);
         listing.iter().for_each(|listing| listing.set_run(run.spec.run_id()));
         let entry = entry_for(&config, &run, scope);
         let earlier_run = if is_project {
             Vec::new()
         } else {
-            report_duration(sink, &run, threads);
+            report_duration(env, sink, &run, threads);
             notes_on_earlier_run(&catalogue, &entry)
         };
         let OpenStore { disk, durability } =
-            open_store(self.store.as_deref(), &run.spec, StoreUser::Train, sink)?;
+            open_store(env, self.store.as_deref(), &run.spec, StoreUser::Train, sink)?;
         let entry = (disk.is_some() && !is_project).then(|| catalogue.record(entry, ticket));
-        record_start(disk.as_ref(), &config, &run);
+        record_start(env, disk.as_ref(), &config, &run);
         // The user has not named a project's store.
         let durability = if is_project { Durability::BestEffort } else { durability };
         let options =
             TrainOptions { threads, out: self.out.clone(), disk, durability, stop: Arc::default() };
-        Ok(LocalJob { config, run, earlier_run, entry, options, _listing: listing })
+        Ok(LocalJob {
+            env: env.uninterruptible(),
+            config,
+            run,
+            earlier_run,
+            entry,
+            options,
+            _listing: listing,
+        })
     }
 }
 
@@ -116,16 +126,16 @@ impl LocalJob {
         let is_in_memory = self.options.disk.is_none();
         let options = TrainOptions { stop, ..self.options };
         let trained =
-            train_and_store(&self.run, options, Which::Best, Context::current().control(), sink);
+            train_and_store(&self.env, &self.run, options, Which::Best, self.env.control(), sink);
         if is_in_memory && self.run.spec.late_fit_inputs().is_some() {
             // The fit's cached inputs hold every photo's features, and `runs rm` cannot find a run without a store.
             let scope = Scope::new(Some(NONE.as_ref()), None);
             let ended = Entry { percent: 100, ..Entry::new(&self.run.spec, Role::Asked, scope) };
-            HelpedRuns::of_user().iter().for_each(|runs| runs.erase_inputs(&ended));
+            HelpedRuns::of(&self.env).iter().for_each(|runs| runs.erase_inputs(&ended));
         }
         let trained = trained?;
         if let Some(entry) = &self.entry {
-            Catalogue::of_user().amend(entry, |entry| entry.percent = 100);
+            Catalogue::of(&self.env).amend(entry, |entry| entry.percent = 100);
         }
         Ok(trained)
     }

@@ -29,8 +29,7 @@ pub enum JobError {
 
 impl From<JoinError> for JobError {
     fn from(error: JoinError) -> Self {
-        let is_cancelled = matches!(error, JoinError::Node(NodeError::Cancelled));
-        if is_cancelled { Self::Cancelled } else { Self::Start(error) }
+        if error.is_cancelled() { Self::Cancelled } else { Self::Start(error) }
     }
 }
 

@@ -8,11 +8,12 @@ use std::{
 use ffp2p_files::create_private_folder;
 
 use crate::{
+    env::Env,
     model::FileKind,
     node::{JoinError, Network, joining::lan::AUDIT_PERCENT},
     spec::{Features, SpecBuilder},
     store::kept::opening::NONE,
-    system::{context::Context, control::JobControl, pool::Pool},
+    system::{control::JobControl, pool::Pool},
     text::shown_path,
     train::config::RunConfig,
 };
@@ -155,8 +156,8 @@ impl Job {
         Self { out, ..self }
     }
 
-    /// The context of one start by a program.
-    pub(super) fn context(&self) -> Result<Context, JoinError> {
+    /// The environment of one start by a program.
+    pub(super) fn env(&self) -> Result<Env, JoinError> {
         let create = |folder: &Path| {
             create_private_folder(folder).and_then(|()| absolute(folder)).map_err(|error| {
                 let name = shown_path(folder);
@@ -164,19 +165,19 @@ impl Job {
             })
         };
         let cache = self.cache.as_deref().map(create).transpose()?;
-        Ok(Context::for_job(self.threads, cache.as_deref(), &self.control))
+        Ok(Env::for_job(self.threads, cache.as_deref(), &self.control))
     }
 
-    pub(crate) fn thread_count(&self) -> usize {
-        self.threads.unwrap_or_else(|| Pool::default_threads(1))
+    pub(crate) fn thread_count(&self, env: &Env) -> usize {
+        self.threads.unwrap_or_else(|| env.threads())
     }
 
     /// Whether other machines help a node with the features.
-    pub(crate) fn shares_features(&self) -> bool {
+    pub(crate) fn shares_features(&self, env: &Env) -> bool {
         match self.config.settings.tune {
             _ if self.config.has_table() => self.shares_texts,
             // Tuning shares its photos anyway. Nodes of `up` all have the files.
-            Some(true) => self.config.makes_quick_model_first() && self.chosen.is_none(),
+            Some(true) => self.config.makes_quick_model_first(env) && self.chosen.is_none(),
             Some(false) | None => self.shares_photos,
         }
     }

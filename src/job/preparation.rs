@@ -6,6 +6,7 @@ use ffp2p_proto::PieceLeases;
 
 use super::{checks::check_out, options::Job, run::prepare_run};
 use crate::{
+    env::Env,
     events::{EventSink, Note, NoteKind, Topic, notes::note},
     model::Which,
     node::{
@@ -19,7 +20,7 @@ use crate::{
         catalogue::{Catalogue, Scope, Ticket},
         opening::NONE,
     },
-    system::{activity::Working, context::Context, entropy::private_seed},
+    system::{activity::Working, entropy::private_seed},
     train::{
         advice::report_recipe,
         config::{RunConfig, SpecArgsError},
@@ -81,6 +82,7 @@ impl Job {
     /// Blocks, maybe for hours. A shared job needs a Tokio runtime that runs on another thread meanwhile.
     pub(crate) fn prepare(
         &self,
+        env: &Env,
         mode: Mode<'_>,
         sink: &mut dyn EventSink,
     ) -> Result<PreparedJob, JoinError> {
@@ -96,14 +98,15 @@ impl Job {
             Mode::Node(_) | Mode::Children(_) => true,
             Mode::Project(_) | Mode::Demonstration(_) => false,
         };
-        let ticket = is_listed.then(|| Catalogue::of_user().begin(name.clone(), scope.clone()));
-        let owner = self.invite_helpers(mode, sink);
+        let ticket = is_listed.then(|| Catalogue::of(env).begin(name.clone(), scope.clone()));
+        let owner = self.invite_helpers(env, mode, sink);
         let announcement = mode.network().filter(|_| is_listed).map(|network| {
             let info = match owner {
                 Some(_) => sharing_announcement(name.clone(), self.shares_texts),
                 None => announcement(name.clone(), self.config.data.as_deref()),
             };
             let started = Announcement::start(
+                env,
                 network,
                 info,
                 ticket.as_ref().map(Ticket::stamp),
@@ -111,7 +114,7 @@ impl Job {
                 sink.gauge(),
             );
             let exit = self.on_withdrawal;
-            let control = Context::current().control().clone();
+            let control = env.control().clone();
             started.on_withdrawal(move || match exit {
                 Some(exit) => exit(),
                 None => control.cancel(),
@@ -126,9 +129,16 @@ impl Job {
             team: owner.as_deref().map(PhotoOwner::team),
             is_users_choice: false,
         };
-        let budget = self.budget(matches!(mode, Mode::Alone));
-        let (config, run) =
-            prepare_run(self.config.clone(), budget, store, self.chosen.as_deref(), supply, sink)?;
+        let budget = self.budget(env, matches!(mode, Mode::Alone));
+        let (config, run) = prepare_run(
+            env,
+            self.config.clone(),
+            budget,
+            store,
+            self.chosen.as_deref(),
+            supply,
+            sink,
+        )?;
         owner.iter().for_each(|owner| owner.report(sink));
 
         if mode.network().is_some() {
@@ -142,11 +152,11 @@ impl Job {
     }
 
     /// It begins now. A tuning sends photos to peers, so it is chosen only if there are none, or they may have them.
-    pub(crate) fn budget(&self, is_alone: bool) -> Option<Budget> {
+    pub(crate) fn budget(&self, env: &Env, is_alone: bool) -> Option<Budget> {
         Some(Budget {
             time: self.time?,
             began: Instant::now(),
-            threads: self.thread_count(),
+            threads: self.thread_count(env),
             audit_percent: self.audit_percent,
             may_tune: is_alone || self.shares_photos,
             previews_rooms: false,
@@ -155,12 +165,18 @@ impl Job {
     }
 
     /// `None` if this machine computes all features.
-    fn invite_helpers(&self, mode: Mode<'_>, sink: &mut dyn EventSink) -> Option<Arc<PhotoOwner>> {
+    fn invite_helpers(
+        &self,
+        env: &Env,
+        mode: Mode<'_>,
+        sink: &mut dyn EventSink,
+    ) -> Option<Arc<PhotoOwner>> {
         let Mode::Node(network) = mode else { return None };
-        if !self.shares_features() {
+        if !self.shares_features(env) {
             return None;
         }
         Some(Arc::new(invite_helpers(
+            env,
             network,
             sharing_note(&self.config, network),
             self.audit_percent,
@@ -171,6 +187,7 @@ impl Job {
 
 /// Tells the user how other machines can help, and of the `exposure` of the samples.
 pub(crate) fn invite_helpers(
+    env: &Env,
     network: &Network,
     exposure: Note,
     audit_percent: u64,
@@ -181,5 +198,5 @@ pub(crate) fn invite_helpers(
     let invitation = Note::new(format!("on the other machines, type {command} now"));
     note(sink, invitation.headline(Topic::Invite, format!("run {command} on other machines")));
     note(sink, exposure.with_kind(NoteKind::Exposure));
-    PhotoOwner::new(PieceLeases::new(audit_percent, private_seed()))
+    PhotoOwner::new(env, PieceLeases::new(audit_percent, private_seed()))
 }

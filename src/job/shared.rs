@@ -6,6 +6,7 @@ use super::{
     preparation::{Mode, PreparedJob},
 };
 use crate::{
+    env::{Cancelled, Env},
     events::{EventSink, notes::note, progress::Tracker},
     node::{
         JoinError, Lan, Network, Node,
@@ -13,7 +14,6 @@ use crate::{
             federated_tables::find_federated_run, lan::OwnRun, network::defaults::as_visitor,
         },
     },
-    system::context::Cancelled,
     train::{config::RunConfig, pipeline::fine_tuning::advice::exposure_note},
 };
 
@@ -49,17 +49,22 @@ impl Job {
         self.threads = self.threads.or(lan.threads);
         self.may_download.get_or_insert(lan.may_download);
         let lan = Lan { threads: self.threads, ..lan.clone() };
-        Node::on_own_threads(self.context()?, self.prepare_node(lan, sink)).await
+        Node::on_own_threads(
+            self.env()?,
+            |env| async move { self.prepare_node(&env, lan, sink).await },
+        )
+        .await
     }
 
     async fn prepare_node(
         self,
+        env: &Env,
         lan: Lan,
         mut sink: impl EventSink + 'static,
     ) -> Result<Node, JoinError> {
-        let prepared = self.prepare(Mode::Node(&lan.network), &mut sink)?;
+        let prepared = self.prepare(env, Mode::Node(&lan.network), &mut sink)?;
         let PreparedJob { config, run, name, ticket, announcement, .. } =
-            prepared.or_federated_run(&lan.network, &mut sink).await?;
+            prepared.or_federated_run(env, &lan.network, &mut sink).await?;
         if let Some(announcement) = announcement {
             let is_withdrawn = announcement.is_withdrawn();
             announcement.end().await;
@@ -68,12 +73,12 @@ impl Job {
             }
         }
         if let Some(text) =
-            exposure_note(&run.spec, &lan.network).filter(|_| !self.shares_features())
+            exposure_note(&run.spec, &lan.network).filter(|_| !self.shares_features(env))
         {
             note(&mut sink, text);
         }
         let own = OwnRun { config: &config, store: self.store.as_deref(), ticket };
-        lan.node(run, name, Some(own), lan.network.clone(), sink).await
+        lan.node(env, run, name, Some(own), lan.network.clone(), sink).await
     }
 }
 
@@ -81,11 +86,14 @@ impl PreparedJob {
     /// A federated table takes the run that another machine has begun with the same settings.
     pub(crate) async fn or_federated_run(
         mut self,
+        env: &Env,
         network: &Network,
         sink: &mut dyn EventSink,
     ) -> Result<Self, JoinError> {
         let visitor = as_visitor(network.clone());
-        if let Some((found, run)) = find_federated_run(&self.run, &self.config, &visitor).await? {
+        if let Some((found, run)) =
+            find_federated_run(env, &self.run, &self.config, &visitor).await?
+        {
             found.report_joining(sink);
             self.run = run;
             self.name = self.name.or_else(|| found.name());

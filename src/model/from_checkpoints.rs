@@ -10,6 +10,7 @@ use ndarray::Array2;
 
 use super::error::ModelError;
 use crate::{
+    env::Env,
     ff::{Layers, NetworkSpec, Shard, ShardState, hash_layers},
     spec::{
         Spec,
@@ -53,9 +54,9 @@ impl<'a, F: FnMut(ShardId) -> Option<Bytes>> Stored<'a, F> {
 
     /// How the run of `spec` compares with its quick model, if it has one.
     #[cfg(feature = "net")]
-    pub(crate) fn comparison(&mut self, spec: &Spec) -> Option<super::Comparison> {
+    pub(crate) fn comparison(&mut self, env: &Env, spec: &Spec) -> Option<super::Comparison> {
         spec.baseline()?;
-        super::Comparison::of(spec, self.layer(self.spec.depth() - 1).ok()?.first()?)
+        super::Comparison::of(env, spec, self.layer(self.spec.depth() - 1).ok()?.first()?)
     }
 
     /// BLAKE3 of the model's tensors.

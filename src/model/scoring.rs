@@ -22,6 +22,7 @@ use super::{
 };
 use crate::{
     data::{Data, Label},
+    env::Env,
     events::Event,
     ff::{self, Answers, Evaluation, Layers, Metrics, NetworkSpec, Objective, ShardState, Workers},
     spec::{Spec, weights},
@@ -46,6 +47,7 @@ const KEPT_WEIGHTS: usize = 12 << 20;
 /// # Errors
 /// If a layer cannot be loaded.
 pub(crate) fn score<L: Layers>(
+    env: &Env,
     layers: &mut L,
     spec: &Spec,
     data: &Data,
@@ -66,17 +68,17 @@ pub(crate) fn score<L: Layers>(
     let mut layers =
         Scored { layers, spec: NetworkSpec { views, ..spec.network.clone() }, is_last, kept };
     if !spec.target().is_class() {
-        return measure(&mut layers, spec, data, epoch, samples, workers);
+        return measure(env, &mut layers, spec, data, epoch, samples, workers);
     }
     let pixels = |samples: &[u32]| data.test_batch(samples, workers.count());
     // The last score is that of the run's result, which may include its quick model.
-    let quick = is_last.then(|| baseline_answers(spec)).flatten();
+    let quick = is_last.then(|| baseline_answers(env, spec)).flatten();
     let comparison = match quick {
-        Some(_) => Comparison::of(spec, &layers.layer(spec.network.depth() - 1)?[0]),
+        Some(_) => Comparison::of(env, spec, &layers.layer(spec.network.depth() - 1)?[0]),
         None => None,
     };
     let quick = quick.filter(|_| comparison.is_none_or(|found| found.quick_percent() == 100));
-    let ensemble = comparison.and_then(|found| Some((found, recorded_for_test(spec)?)));
+    let ensemble = comparison.and_then(|found| Some((found, recorded_for_test(env, spec)?)));
     let are_ranked = quick.is_none();
     match quick {
         Some(all) => {
@@ -104,6 +106,7 @@ pub(crate) fn score<L: Layers>(
 
 /// [`score`] for labels or a number.
 fn measure<L: Layers>(
+    env: &Env,
     layers: &mut L,
     spec: &Spec,
     data: &Data,
@@ -118,10 +121,12 @@ fn measure<L: Layers>(
     let mut quick = None;
     if is_last && !spec.held_out().is_empty() {
         let top = &layers.layer(spec.network.depth() - 1)?[0];
-        let percent =
-            spec.baseline().and(Comparison::of(spec, top)).map_or(0, Comparison::quick_percent);
-        result.set_target(result_target(spec, top, percent));
-        quick = recorded_for_test(spec).zip(Some(percent)).filter(|_| percent > 0);
+        let percent = spec
+            .baseline()
+            .and(Comparison::of(env, spec, top))
+            .map_or(0, Comparison::quick_percent);
+        result.set_target(result_target(env, spec, top, percent));
+        quick = recorded_for_test(env, spec).zip(Some(percent)).filter(|_| percent > 0);
     }
     let mut outputs = OutputRows::new(&result);
     let pixels = |samples: &[u32]| data.test_batch(samples, workers.count());
@@ -135,10 +140,10 @@ fn measure<L: Layers>(
 }
 
 /// Those of a tuning's quick model on its test photos, if it predicts labels or a number.
-pub(crate) fn baseline_metrics(spec: &Spec, data: &Data) -> Option<Metrics> {
+pub(crate) fn baseline_metrics(env: &Env, spec: &Spec, data: &Data) -> Option<Metrics> {
     let count = scored_count(spec, data);
-    let outputs = recorded_for_test(spec)?.rows(&Vec::from_iter(0..count as u32));
-    quick_target(spec)?.metrics(&outputs, &data.test_split().values(0..count))
+    let outputs = recorded_for_test(env, spec)?.rows(&Vec::from_iter(0..count as u32));
+    quick_target(env, spec)?.metrics(&outputs, &data.test_split().values(0..count))
 }
 
 fn one_hot(spec: &Spec, all: &[Label], samples: &[u32]) -> Answers {

@@ -5,6 +5,7 @@ use ffp2p_proto::{Checkpoint, Recomputed};
 
 use super::trainer::{Scorer, hashed};
 use crate::{
+    env::Env,
     ff::{Workers as _, encoded_len},
     spec::{ActivationKind, Run, Spec, weights},
     train::{
@@ -42,6 +43,7 @@ pub(super) struct Scope {
 /// Trains `chapter` from its starting checkpoints, reusing the `known` branches if it goes layer by layer.
 /// `None` if `proceed` stopped it, training failed, or a checkpoint does not belong to this run.
 pub(super) fn recompute(
+    env: &Env,
     run: &Run,
     chapter: u64,
     scope: Scope,
@@ -50,7 +52,7 @@ pub(super) fn recompute(
     proceed: impl Fn() -> bool,
 ) -> Option<Outcome> {
     let spec = &run.spec;
-    let schedule = Schedule::new(run, 1).ok()?.with_random_starts(random_starts);
+    let schedule = Schedule::new_in(env, run, 1).ok()?.with_random_starts(random_starts);
     // Yields to training between steps.
     let next = || {
         scorer.turn();
@@ -138,7 +140,8 @@ mod tests {
                 let random_starts = RandomStarts::default();
                 let inputs = ChapterInputs { starts: &starts[..shards], random_starts, known: &[] };
                 let scorer = gate.scorer(Activity::Checking);
-                let (made, _) = recompute(&run, 1, scope, inputs, &scorer, || true).unwrap();
+                let (made, _) =
+                    recompute(Env::process(), &run, 1, scope, inputs, &scorer, || true).unwrap();
                 assert_eq!((&made.changes[..], made.ends.len()), (&expected[..shards], 0));
             }
         }
@@ -168,6 +171,7 @@ mod tests {
                 let scope = Scope { has_all_layers: false, branch: None };
                 let scorer = gate.scorer(Activity::Checking);
                 let (made, _) = recompute(
+                    Env::process(),
                     &run,
                     chapter,
                     scope,
@@ -214,6 +218,7 @@ mod tests {
             let ends = sequential.checkpoints();
             let again = |starts: &[_], proceed: bool| {
                 recompute(
+                    Env::process(),
                     &run,
                     chapter,
                     WHOLE,
@@ -229,6 +234,7 @@ mod tests {
             let given = [(0, vec![Bytes::new(); ends.len()])];
             let scorer = gate.scorer(Activity::Checking);
             let outcome = recompute(
+                Env::process(),
                 &run,
                 chapter,
                 WHOLE,

@@ -24,6 +24,7 @@ use super::{
 };
 use crate::{
     data::{Data, PRIVATE},
+    env::Env,
     events::Event,
     model::{Comparison, Model, ModelError, Stored, Which, score},
     store::Durability,
@@ -60,6 +61,7 @@ pub(super) struct Assembled {
 }
 
 pub(super) struct Completion {
+    env: Env,
     inputs: Inputs,
     random_starts: RandomStarts,
     out: Option<PathBuf>,
@@ -86,6 +88,7 @@ pub(super) struct Completion {
 
 impl Completion {
     pub(super) fn new(
+        env: &Env,
         inputs: Inputs,
         random_starts: RandomStarts,
         out: Option<PathBuf>,
@@ -95,6 +98,7 @@ impl Completion {
         ends_by_itself: bool,
     ) -> Self {
         Self {
+            env: env.clone(),
             inputs,
             random_starts,
             out,
@@ -131,10 +135,12 @@ impl Completion {
         self.lacks_confusion = part == Some(0) || self.lacks_confusion && epoch != spec.epochs;
         let get = self.reader(checkpoints.clone());
         let cancelled = Arc::clone(&self.cancelled);
+        let env = self.env.clone();
         self.tasks.spawn_blocking(move || {
             let scorer = gate.scorer(Activity::Scoring);
             let step = spec.run_plan().epoch_end(epoch);
-            let score = || score(&mut Stored::at(&spec, step, get), &spec, &data, epoch, &scorer);
+            let score =
+                || score(&env, &mut Stored::at(&spec, step, get), &spec, &data, epoch, &scorer);
             let empty = Score { epoch, samples: 0, softmax_correct: 0, other_correct: 0 };
             let scored = gate.pool().aside(score);
             match scored {
@@ -164,10 +170,11 @@ impl Completion {
         let spec = self.inputs.spec().clone();
         let gate = Arc::clone(&self.gate);
         let get = self.reader(hashes(&self.ends));
+        let env = self.env.clone();
         self.lacks_confusion.then_some(move || {
             let scorer = gate.scorer(Activity::Scoring);
             let epoch = spec.run_plan().epochs();
-            let score = || score(&mut Stored::new(&spec, get), &spec, &data, epoch, &scorer);
+            let score = || score(&env, &mut Stored::new(&spec, get), &spec, &data, epoch, &scorer);
             let scored = gate.pool().aside(score);
             scored.into_iter().map(|(_, events)| TaskResult::Confusion(events)).collect()
         })
@@ -192,6 +199,7 @@ impl Completion {
         let cancelled = Arc::clone(&self.cancelled);
         let step = run.spec.run_plan().chapter_start(chapter);
         let mut get = self.reader(starts);
+        let env = self.env.clone();
         self.tasks.spawn_blocking(move || {
             let shards = (0..shards).map(|shard| ShardId(shard as u16));
             let starts: Option<Vec<_>> =
@@ -204,7 +212,8 @@ impl Completion {
             let proceed = || !cancelled.load(Ordering::Relaxed);
             let outcome = starts.and_then(|starts| {
                 let inputs = ChapterInputs { starts: &starts, random_starts, known: &own };
-                gate.pool().aside(|| recompute(&run, chapter, scope, inputs, &scorer, proceed))
+                gate.pool()
+                    .aside(|| recompute(&env, &run, chapter, scope, inputs, &scorer, proceed))
             });
             vec![TaskResult::Audited(chapter, outcome)]
         });
@@ -249,21 +258,23 @@ impl Completion {
         let mut get = self.reader(checkpoints.clone());
         let confusion = self.confusion().filter(|_| self.ends_by_itself);
         let must_persist = out.is_some() || self.durability != Durability::None;
+        let env = self.env.clone();
         self.tasks.spawn_blocking(move || {
             // A user who reads that the run is done may kill the node and export from its store.
             store.flush();
             let needs_file = must_persist && !store.is_durable();
-            let compared = Stored::new(&spec, &mut get).comparison(&spec).map(TaskResult::Compared);
+            let compared =
+                Stored::new(&spec, &mut get).comparison(&env, &spec).map(TaskResult::Compared);
             // Only a file, or the choice of a result, needs the whole model in memory.
             let assembled = if out.is_none() && !needs_file && spec.baseline().is_none() {
                 let hash = Stored::new(&spec, get).hash();
                 hash.map(|model| Assembled { model, saved: Ok(()), rescued: None })
             } else {
-                Model::assemble(&spec, spec.network.steps, provenance, Which::Best, get).map(
+                Model::assemble(&env, &spec, spec.network.steps, provenance, Which::Best, get).map(
                     |model| {
-                        let saved = out.map(|path| model.save(&path));
+                        let saved = out.map(|path| model.save_in(&env, &path));
                         let is_lost = needs_file && !matches!(saved, Some(Ok(())));
-                        let rescued = is_lost.then(|| model.rescue()).flatten();
+                        let rescued = is_lost.then(|| model.rescue(&env)).flatten();
                         Assembled { model: model.hash(), saved: saved.unwrap_or(Ok(())), rescued }
                     },
                 )
@@ -347,7 +358,9 @@ impl Completion {
     pub(super) fn read_model(&self, provenance: Vec<Span>) -> Option<Result<Model, ModelError>> {
         let spec = self.inputs.spec();
         let get = |shard: ShardId| self.store.get(&self.ends.get(usize::from(shard.0))?.blob.hash);
-        self.model.map(|_| Model::assemble(spec, spec.network.steps, provenance, Which::Best, get))
+        self.model.map(|_| {
+            Model::assemble(&self.env, spec, spec.network.steps, provenance, Which::Best, get)
+        })
     }
 
     /// The checkpoints of that model.

@@ -15,11 +15,12 @@ use super::{
 use crate::{
     backbone::blob_of,
     cache::models::{self, keep_model, kept_model},
+    env::Env,
     events::{Event, Note},
     model::{ModelError, adopt_baseline, baseline_file, computed_baseline},
     spec::Spec,
     store::{StoreError, quick_model},
-    system::{context::Context, control::JobControl, pool::Pool},
+    system::{control::JobControl, pool::Pool},
     train::pipeline::fine_tuning::{
         advice::{baseline_note, baseline_score},
         late_fit::fit,
@@ -35,18 +36,18 @@ fn insert(store: &BlobStore, file: Bytes) -> BlobRef {
 }
 
 /// Tells a new state machine that its run has a late fit, if so, and whether the result is here.
-pub(super) fn expect(state: &mut State, spec: &Spec, store: &BlobStore) {
+pub(super) fn expect(env: &Env, state: &mut State, spec: &Spec, store: &BlobStore) {
     let Some(inputs) = spec.late_fit_inputs() else { return };
     state.expect_fit(blob_of(inputs));
-    if let Some(file) = computed_baseline(spec) {
+    if let Some(file) = computed_baseline(env, spec) {
         state.on_fit(FitNews::Computed(insert(store, file)));
-    } else if let Some(file) = baseline_file(spec) {
+    } else if let Some(file) = baseline_file(env, spec) {
         state.on_fit(FitNews::Adopted(insert(store, file)));
     }
 }
 
-pub(super) fn adopt(spec: &Spec, store: &BlobStore, blob: BlobRef) -> FitNews {
-    match store.get(&blob.hash).is_some_and(|file| adopt_baseline(spec, file)) {
+pub(super) fn adopt(env: &Env, spec: &Spec, store: &BlobStore, blob: BlobRef) -> FitNews {
+    match store.get(&blob.hash).is_some_and(|file| adopt_baseline(env, spec, file)) {
         true => FitNews::Adopted(blob),
         false => FitNews::Malformed,
     }
@@ -73,29 +74,30 @@ pub(super) struct FitContext {
 }
 
 pub(super) struct Fitter {
+    env: Env,
     context: Arc<FitContext>,
     control: JobControl,
     tasks: JoinSet<Result<Outcome, ModelError>>,
 }
 
 impl Fitter {
-    pub(super) fn new(context: FitContext, state: &mut State) -> Self {
+    pub(super) fn new(env: &Env, context: FitContext, state: &mut State) -> Self {
         let spec = context.inputs.spec();
-        expect(state, spec, &context.blobs);
+        expect(env, state, spec, &context.blobs);
         // It may have come from an archive since the store was opened. A failing store shows at the next checkpoint.
         if let Some(Err(error)) =
-            context.folder.as_ref().map(|folder| quick_model::save(folder, spec))
+            context.folder.as_ref().map(|folder| quick_model::save(env, folder, spec))
         {
             tracing::warn!(%error, "the quick model is not stored");
         }
         if let Some(run) = context.inputs.run()
-            && let Some(file) = spec.late_fit_inputs().and_then(|id| kept_model(blob_of(id)))
+            && let Some(file) = spec.late_fit_inputs().and_then(|id| kept_model(env, blob_of(id)))
         {
             insert(&context.blobs, file);
             state.on_fit(FitNews::Inputs { are_own: !run.data.files().is_empty() });
         }
-        let control = Context::current().control().child();
-        Self { context: Arc::new(context), control, tasks: JoinSet::new() }
+        let control = env.control().child();
+        Self { env: env.clone(), context: Arc::new(context), control, tasks: JoinSet::new() }
     }
 
     /// Caches the inputs when they arrive, because all machines that have them may restart before the fit ends.
@@ -106,8 +108,9 @@ impl Fitter {
             && inputs == *blob
         {
             let bytes = bytes.clone();
+            let env = self.env.clone();
             tokio::task::spawn_blocking(move || {
-                if let Err(error) = keep_model(inputs, &bytes) {
+                if let Err(error) = keep_model(&env, inputs, &bytes) {
                     tracing::warn!(%error, "the inputs of the quick model are not stored");
                 }
             });
@@ -117,36 +120,47 @@ impl Fitter {
     pub(super) fn compute(&mut self) {
         let control = self.control.clone();
         let watch = move |_, _, _| control.wait_to_continue();
-        self.spawn(move |context| {
+        self.spawn(move |env, context| {
             let run = context.inputs.run()?;
             let inputs = context.blobs.get(&blob_of(run.spec.late_fit_inputs()?).hash)?;
             context.gate.set_fitting(true);
-            let file = fit(run, &inputs, &Pool::with(context.threads, context.nice), &watch);
+            let file = fit(env, run, &inputs, &Pool::with(context.threads, context.nice), &watch);
             context.gate.set_fitting(false);
             Some(FitNews::Computed(insert(&context.blobs, file?)))
         });
     }
 
     pub(super) fn adopt(&mut self, blob: BlobRef) {
-        self.spawn(move |context| Some(adopt(context.inputs.spec(), &context.blobs, blob)));
+        self.spawn(move |env, context| {
+            Some(adopt(env, context.inputs.spec(), &context.blobs, blob))
+        });
     }
 
-    fn spawn(&mut self, work: impl FnOnce(&FitContext) -> Option<FitNews> + Send + 'static) {
+    fn spawn(&mut self, work: impl FnOnce(&Env, &FitContext) -> Option<FitNews> + Send + 'static) {
         let context = Arc::clone(&self.context);
+        let env = self.env.clone();
         self.tasks.spawn_blocking(move || {
             let spec = context.inputs.spec();
-            let before = models::of_process(spec.run_id());
-            let news = work(&context).ok_or(ModelError::QuickFit)?;
-            let is_new = baseline_file(spec) != before;
+            let before = models::of_process(&env, spec.run_id());
+            let news = work(&env, &context).ok_or(ModelError::QuickFit)?;
+            let is_new = baseline_file(&env, spec) != before;
             Ok(Outcome {
                 news,
                 replaces: is_new && before.is_some(),
-                note: context.inputs.run().filter(|_| is_new).and_then(baseline_note),
-                score: context.inputs.run().filter(|_| is_new).and_then(baseline_score),
+                note: context
+                    .inputs
+                    .run()
+                    .filter(|_| is_new)
+                    .and_then(|run| baseline_note(&env, run)),
+                score: context
+                    .inputs
+                    .run()
+                    .filter(|_| is_new)
+                    .and_then(|run| baseline_score(&env, run)),
                 saved: context
                     .folder
                     .as_ref()
-                    .map_or(Ok(()), |folder| quick_model::save(folder, spec)),
+                    .map_or(Ok(()), |folder| quick_model::save(&env, folder, spec)),
             })
         });
     }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use ffp2p_proto::Hash;
 
 use crate::{
+    env::Env,
     store::{Disk, Durability},
     system::pool::Pool,
 };
@@ -33,7 +34,7 @@ impl Default for Settings {
     fn default() -> Self {
         let config = ffp2p_proto::Config { exit_when_done: true, ..ffp2p_proto::Config::default() };
         Self {
-            threads: Pool::default_threads(1),
+            threads: Env::process().threads(),
             nice: false,
             name: None,
             config,

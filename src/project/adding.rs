@@ -27,6 +27,7 @@ use crate::{
         FileHash, FoundImage, ImageFlaw, MAX_FILE, counted, documents_as_csv, holds_documents,
         holds_table, is_container, visit_images,
     },
+    env::Env,
     system::pool::Pool,
     text::{folded, shown, shown_path, thousands},
 };
@@ -115,7 +116,7 @@ impl Project {
         if let Some(list) = sources.iter().find(|source| class.is_none() && is_table(source)) {
             return refused(format!("{}: {LIST_APART}", shown_path(list)));
         }
-        let mut incoming = Incoming::new(self)?;
+        let mut incoming = Incoming::new(Env::process(), self)?;
         let mut remarks = Vec::new();
         for source in sources {
             let room = MAX_PHOTOS.saturating_sub(incoming.names.len() + incoming.batch.len());
@@ -198,7 +199,7 @@ impl Project {
 }
 
 impl<'a> Incoming<'a> {
-    fn new(project: &'a Project) -> Result<Self, ProjectError> {
+    fn new(env: &Env, project: &'a Project) -> Result<Self, ProjectError> {
         let folder = tempfile::Builder::new().prefix(".incoming-").tempdir_in(project.path());
         let folder = folder.map_err(failed(project.path()))?;
         fs::create_dir(folder.path().join(".small")).map_err(failed(folder.path()))?;
@@ -206,7 +207,7 @@ impl<'a> Incoming<'a> {
         Ok(Self {
             project,
             folder,
-            pool: Pool::new(Pool::default_threads(1).min(BATCH)),
+            pool: Pool::new(env.threads().min(BATCH)),
             names: files.map(|(name, file)| (folded(&name), file)).collect(),
             batch: Vec::new(),
             accepted: Vec::new(),

@@ -14,6 +14,7 @@ use crate::{
         resnet_weights, sized,
     },
     data::{BackboneId, PHOTO_SIDE, Tones, photo, shorter_side},
+    env::Env,
     spec::{Spec, siglip},
     system::pool::Pool,
     text::shown,
@@ -47,7 +48,7 @@ impl Project {
     /// The same for a caller that has the seconds of [`Project::text_encoding`], which reads the whole table.
     pub(crate) fn estimate_with(&self, text_seconds: Option<f64>) -> Result<f64, ProjectError> {
         self.settings()?;
-        let threads = Pool::default_threads(1);
+        let threads = Env::process().threads();
         let given = self.given(false);
         let start =
             self.model().ok().filter(|_| given.init.is_some() || given.settings.tune.is_some());
@@ -57,9 +58,11 @@ impl Project {
                 .spec
                 .frozen_weights()
                 .cloned()
-                .unwrap_or_else(|| resnet_weights(Fallback::Allowed));
+                .unwrap_or_else(|| resnet_weights(Env::process(), Fallback::Allowed));
             let timed = weights.clone().with_side(tuned.spec.form.height);
-            if let Some(seconds) = tuning_seconds(&weights, &timed, photos, self.photo_side()?) {
+            if let Some(seconds) =
+                tuning_seconds(Env::process(), &weights, &timed, photos, self.photo_side()?)
+            {
                 return Ok(OVERHEAD + seconds / threads as f64);
             }
         }
@@ -79,7 +82,7 @@ impl Project {
             run => run?,
         };
         let pool = Pool::new(threads);
-        let seconds = pool.inside(|| bench::whole_run(&run, threads, &pool));
+        let seconds = pool.inside(|| bench::whole_run(Env::process(), &run, threads, &pool));
         Ok(OVERHEAD + seconds.map_err(TrainError::from)?)
     }
 
@@ -111,11 +114,13 @@ impl Project {
     /// Those, or else the chosen ones.
     pub(crate) fn next_weights(&self, fallback: Fallback) -> BackboneId {
         let is_usable = |weights: &BackboneId| {
-            fallback == Fallback::Refused || missing_networks(weights).is_empty()
+            fallback == Fallback::Refused || missing_networks(Env::process(), weights).is_empty()
         };
         let accurate =
             || (self.network() == Some(NetworkChoice::Accurate)).then(siglip).filter(is_usable);
-        self.own_weights().or_else(accurate).unwrap_or_else(|| default_weights(fallback))
+        self.own_weights()
+            .or_else(accurate)
+            .unwrap_or_else(|| default_weights(Env::process(), fallback))
     }
 
     /// The same without a download, if possible.

@@ -14,6 +14,7 @@ use super::{
 use crate::{
     backbone::pooled::is_features,
     data::{ImageFlaw, png_file, preview},
+    env::Env,
 };
 
 /// The sides of thumbnails.
@@ -63,7 +64,7 @@ impl Project {
         // The training folder identifies the class, so it goes last.
         let folders = SPLITS.map(|split| (split, self.class_path(split, &class.folder)));
         let mut folders = folders.into_iter().rev().filter(|(_, folder)| folder.exists());
-        record(self.path(), &Act::RemovedClass { class }, |step| {
+        record(Env::process(), self.path(), &Act::RemovedClass { class }, |step| {
             folders.try_for_each(|(split, folder)| atomic_file::rename(folder, step.join(split)))
         })
     }
@@ -121,7 +122,7 @@ impl Project {
         self.before_change();
         let target = self.free_path(&found, &to)?;
         let act = Act::MovedPhoto { photo: found.name, from: found.class, to };
-        record(self.path(), &act, |_| atomic_file::rename(found.file, target))
+        record(Env::process(), self.path(), &act, |_| atomic_file::rename(found.file, target))
     }
 
     /// Deletes a photo. [`Project::undo`] brings it back.
@@ -141,7 +142,7 @@ impl Project {
         let Location { class, split, name, file } = self.locate(photo, within)?;
         self.before_change();
         self.remove_thumbnail(photo);
-        record(self.path(), &Act::RemovedPhoto { photo: name, class }, |step| {
+        record(Env::process(), self.path(), &Act::RemovedPhoto { photo: name, class }, |step| {
             fs::create_dir(step.join(split))?;
             atomic_file::rename(file, step.join(split).join(photo))
         })

@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{
     data::{Data, DataError, Hints, Reading, Task, TextColumns, column_names, first_rows},
+    env::Env,
     text::shown_path,
 };
 
@@ -62,7 +63,7 @@ impl Project {
                 Act::SetTable { replaced, label: settings.label.clone(), task: settings.task };
             let keep =
                 |step: &Path| if replaced { copy(&path, &step.join(CONTENT)) } else { Ok(()) };
-            record(self.path(), &act, keep)?;
+            record(Env::process(), self.path(), &act, keep)?;
         }
         self.save_settings(&Settings { label: None, task: None, ..settings })?;
         copy(file, &path).map_err(failed(&path))

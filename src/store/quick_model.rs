@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     cache::models::read,
+    env::Env,
     model::{adopt_baseline, baseline_file},
     spec::Spec,
 };
@@ -17,20 +18,20 @@ pub(crate) fn path(store: &Path, spec: &Spec) -> PathBuf {
 }
 
 /// Copies the quick model from the cache, unless the store has it.
-pub(crate) fn save(store: &Path, spec: &Spec) -> Result<(), StoreError> {
+pub(crate) fn save(env: &Env, store: &Path, spec: &Spec) -> Result<(), StoreError> {
     let path = path(store, spec);
-    match baseline_file(spec) {
+    match baseline_file(env, spec) {
         Some(file) if read(&path).as_ref() != Some(&file) => write_atomic(&path, &file),
         _ => Ok(()),
     }
 }
 
 /// Makes the stored quick model available to this process, if the cache lacks it.
-pub(crate) fn restore(store: &Path, spec: &Spec) {
+pub(crate) fn restore(env: &Env, store: &Path, spec: &Spec) {
     if spec.baseline().is_some()
-        && baseline_file(spec).is_none()
+        && baseline_file(env, spec).is_none()
         && let Some(file) = read(&path(store, spec))
     {
-        adopt_baseline(spec, file);
+        adopt_baseline(env, spec, file);
     }
 }

@@ -26,6 +26,7 @@ use crate::{
         owned_files::{self, OwnedFiles},
     },
     data::Source,
+    env::Env,
     spec::Spec,
 };
 
@@ -137,9 +138,11 @@ impl StateDir {
     /// # Errors
     /// If the user has no home.
     pub fn of_user() -> Result<Self, StoreError> {
-        crate::system::folders::runs()
-            .map(Self)
-            .map_err(|error| StoreError::NoHome(error.to_string()))
+        Self::of(Env::process())
+    }
+
+    pub(crate) fn of(env: &Env) -> Result<Self, StoreError> {
+        env.runs_folder().map(Self).map_err(|error| StoreError::NoHome(error.to_string()))
     }
 
     /// A state directory at `path`.
@@ -205,6 +208,15 @@ impl StateDir {
     /// # Errors
     /// If it cannot be made or read, or too many are in use.
     pub fn claim(&self, spec: &Spec, user: StoreUser) -> Result<Disk, StoreError> {
+        self.claim_in(Env::process(), spec, user)
+    }
+
+    pub(crate) fn claim_in(
+        &self,
+        env: &Env,
+        spec: &Spec,
+        user: StoreUser,
+    ) -> Result<Disk, StoreError> {
         let run = self.folder(spec);
         for folder in [&self.0, &run] {
             claim_private_folder(folder).map_err(io(folder))?;
@@ -220,7 +232,7 @@ impl StateDir {
             stores.sort_by_cached_key(|store| Reverse(progress(store)));
         }
         for store in stores {
-            match Disk::open(&store, spec) {
+            match Disk::open_in(env, &store, spec) {
                 Err(StoreError::InUse(_)) => {}
                 opened => return opened,
             }

@@ -3,7 +3,6 @@
 pub(crate) mod activity;
 #[cfg(feature = "net")]
 pub(crate) mod clock;
-pub(crate) mod context;
 pub(crate) mod control;
 #[cfg(feature = "net")]
 pub(crate) mod entropy;

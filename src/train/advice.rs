@@ -12,6 +12,7 @@ use super::{
 use crate::{
     backbone::{PixelCause, pixel_causes},
     data::{Cues, Data, SampleKind, counted, kind_of},
+    env::Env,
     events::{EventSink, Note, NoteKind, Stage, Topic, notes::note},
     ff::Objective,
     spec::{ActivationKind, Features, Placement, Run, Spec, SpecBuilder, default_feature_count},
@@ -244,7 +245,7 @@ pub(crate) fn machine_limit(config: &RunConfig, run: &Run) -> Option<String> {
 }
 
 /// Estimates the duration of a convolutional run, and suggests how to shorten it.
-pub(crate) fn report_duration(sink: &mut dyn EventSink, run: &Run, threads: usize) {
+pub(crate) fn report_duration(env: &Env, sink: &mut dyn EventSink, run: &Run, threads: usize) {
     let spec = &run.spec;
     let is_short =
         spec.network.steps < MIN_TIMED_STEPS && run.data.sample_kind() != SampleKind::Photos;
@@ -252,8 +253,8 @@ pub(crate) fn report_duration(sink: &mut dyn EventSink, run: &Run, threads: usiz
         return;
     }
     let pool = Pool::new(threads);
-    let timed = || pool.inside(|| bench::whole_run(run, threads, &pool)).ok();
-    let Some(seconds) = lora_seconds(run, &pool).or_else(timed) else { return };
+    let timed = || pool.inside(|| bench::whole_run(env, run, threads, &pool)).ok();
+    let Some(seconds) = lora_seconds(env, run, &pool).or_else(timed) else { return };
     if run.data.sample_kind() == SampleKind::Photos {
         return note(sink, Note::detail(duration_note(spec, seconds)));
     }

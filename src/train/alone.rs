@@ -13,6 +13,7 @@ use std::{
 
 use crate::{
     data::{BatchSizeError, LostSampleError},
+    env::Env,
     events::{Event, EventSink, PROGRESS, StepRate, Stopped, ready::ready},
     model::{Model, ModelError, Which, eval_event, how_to_export, score},
     spec::Run,
@@ -42,7 +43,7 @@ impl Default for TrainOptions {
     /// All cores, nothing kept.
     fn default() -> Self {
         Self {
-            threads: Pool::default_threads(1),
+            threads: Env::process().threads(),
             out: None,
             disk: None,
             durability: Durability::None,
@@ -104,11 +105,22 @@ pub fn train(
     options: TrainOptions,
     sink: &mut dyn EventSink,
 ) -> Result<Model, TrainError> {
-    train_and_store(run, options, Which::Best, &JobControl::new(), sink).map(|(model, _)| model)
+    train_in(Env::process(), run, options, sink)
+}
+
+pub(crate) fn train_in(
+    env: &Env,
+    run: &Run,
+    options: TrainOptions,
+    sink: &mut dyn EventSink,
+) -> Result<Model, TrainError> {
+    train_and_store(env, run, options, Which::Best, &JobControl::new(), sink)
+        .map(|(model, _)| model)
 }
 
 /// As [`train`], with the failure of the store, for a caller that does not hold on to the model.
 pub(crate) fn train_and_store(
+    env: &Env,
     run: &Run,
     options: TrainOptions,
     which: Which,
@@ -121,15 +133,24 @@ pub(crate) fn train_and_store(
         sink.on_event(&event);
     }
     let (writer, stored) = disk.map(Checkpointer::open).transpose()?.unzip();
-    let schedule = Schedule::new(run, threads)?;
+    let schedule = Schedule::new_in(env, run, threads)?;
     let mut sequential = Sequential::new(run.spec.clone(), schedule);
     let kept_step = sequential.resume(&stored.unwrap_or_default());
     let checkpointing = Checkpointing { writer, step: kept_step, durability, failure: None };
     let pool = Pool::new(threads);
     let rate = StepRate::start();
     let may_continue = &|| control.wait_to_continue() && !stop.load(Ordering::Relaxed);
-    let mut training =
-        Training { run, sequential, pool, sink, rate, chapters: 0, checkpointing, may_continue };
+    let mut training = Training {
+        env: env.clone(),
+        run,
+        sequential,
+        pool,
+        sink,
+        rate,
+        chapters: 0,
+        checkpointing,
+        may_continue,
+    };
     training.report_resumed();
     let trained = training.run();
     run.data.check()?;
@@ -139,15 +160,15 @@ pub(crate) fn train_and_store(
     let store = checkpointing.folder();
     let trained = vec![chapters; run.spec.network.shards().len()];
     let model = Model::finished(run.spec.clone(), sequential.into_network());
-    if let Some(comparison) = model.comparison() {
+    if let Some(comparison) = model.comparison(env) {
         sink.take_note(comparison.note());
     }
-    let model = model.into_result(which)?;
+    let model = model.into_result(env, which)?;
     let hash = model.hash().to_string();
-    let saved = out.as_deref().map_or(Ok(()), |path| model.save(path));
+    let saved = out.as_deref().map_or(Ok(()), |path| model.save_in(env, path));
     let needs_file = store.is_none() && (out.is_some() || durability != Durability::None);
     let file =
-        out.clone().filter(|_| saved.is_ok()).or_else(|| needs_file.then(|| model.rescue())?);
+        out.clone().filter(|_| saved.is_ok()).or_else(|| needs_file.then(|| model.rescue(env))?);
     if let Some(file) = &file {
         sink.on_event(&Event::Saved { file: file.display().to_string(), model: hash.clone() });
     }
@@ -213,6 +234,7 @@ impl Checkpointing {
 
 /// A run in progress.
 struct Training<'a> {
+    env: Env,
     run: &'a Run,
     sequential: Sequential,
     pool: Pool,
@@ -266,7 +288,7 @@ impl Training<'_> {
             return;
         }
         let Ok((score, by_class)) =
-            score(&mut self.sequential.network(), spec, data, epoch, &self.pool);
+            score(&self.env, &mut self.sequential.network(), spec, data, epoch, &self.pool);
         if data.check().is_ok() {
             by_class.iter().for_each(|event| self.sink.on_event(event));
             self.sink.on_event(&eval_event(spec, &score));

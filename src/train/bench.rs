@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use super::schedule::Schedule;
 use crate::{
     data::BatchSizeError,
+    env::Env,
     ff::{
         Activations, Batch, Inline, LayerInput, Mark, Network, NetworkSpec, Phase, Precision,
         ProductBaseline, Shard, Task, Workers, decode, encode,
@@ -114,7 +115,7 @@ pub fn step(
     rounds: usize,
     workers: &dyn Workers,
 ) -> Result<StepCost, BatchSizeError> {
-    let mut bench = Bench::new(run, threads)?;
+    let mut bench = Bench::new(Env::process(), run, threads)?;
     let spec = run.spec.network.clone();
     let mut baseline = ProductBaseline::new(&spec);
     baseline.run(workers);
@@ -151,12 +152,13 @@ pub fn step(
 
 /// The speed-up of a step over one thread that its critical path allows on so many.
 pub(crate) fn critical_path(
+    env: &Env,
     run: &Run,
     threads: usize,
     rounds: usize,
 ) -> Result<f64, BatchSizeError> {
     const STEPS: u32 = 3;
-    let mut bench = Bench::new(run, 1)?;
+    let mut bench = Bench::new(env, run, 1)?;
     bench.steps(1, &CriticalPath::new(threads));
     let speed_ups = (0..rounds).map(|_| {
         let alone = timed(1, || bench.steps(STEPS, &Inline));
@@ -172,11 +174,12 @@ pub(crate) fn critical_path(
 /// # Errors
 /// If the data set is smaller than a mini-batch.
 pub(crate) fn whole_run(
+    env: &Env,
     run: &Run,
     threads: usize,
     workers: &dyn Workers,
 ) -> Result<f64, BatchSizeError> {
-    let mut bench = Bench::new(run, threads)?;
+    let mut bench = Bench::new(env, run, threads)?;
     let began = Instant::now();
     let mut steps = Vec::new();
     // The first step is slow, because it is the first to use its memory.
@@ -208,8 +211,8 @@ struct Bench {
 }
 
 impl Bench {
-    fn new(run: &Run, threads: usize) -> Result<Self, BatchSizeError> {
-        let schedule = Schedule::new(run, threads)?;
+    fn new(env: &Env, run: &Run, threads: usize) -> Result<Self, BatchSizeError> {
+        let schedule = Schedule::new_in(env, run, threads)?;
         schedule.draw(threads);
         // Adapters rest at the start and the end of a run, which would make a step look fast.
         let network =

@@ -17,5 +17,5 @@ pub mod schedule;
 pub mod sequential;
 pub mod sim;
 
-pub(crate) use alone::train_and_store;
 pub use alone::{TrainError, TrainOptions, train};
+pub(crate) use alone::{train_and_store, train_in};

@@ -12,6 +12,7 @@ use super::random_starts::RandomStarts;
 use crate::{
     backbone::attach_frozen,
     data::{Batches, Data, label::narrowed},
+    env::Env,
     ff::{
         Batch, Fault, FeedbackTable, FirstInput, Label, LinearProbe, Map, Network, NetworkSpec,
         Shard, ShardState, augment, epoch_order, negative_labels,
@@ -44,6 +45,14 @@ impl Schedule {
     /// # Errors
     /// If the data set is smaller than a batch. A checked spec rules this out.
     pub fn new(run: &Run, threads: usize) -> Result<Self, crate::data::BatchSizeError> {
+        Self::new_in(Env::process(), run, threads)
+    }
+
+    pub(crate) fn new_in(
+        env: &Env,
+        run: &Run,
+        threads: usize,
+    ) -> Result<Self, crate::data::BatchSizeError> {
         let seed = run.spec.network.seed;
         let n = run.data.shape().train;
         let balanced_set = run.spec.extensions().balanced.then(|| run.data.clone());
@@ -59,7 +68,7 @@ impl Schedule {
         });
 
         // Without the frozen weights, the first step reports a fault.
-        drop(attach_frozen(&run.spec));
+        drop(attach_frozen(env, &run.spec));
         let batch_size = run.spec.network.batch_size as u32;
         let batches = Batches::new(learnt, batch_size, order)?;
         let spec = run.spec.clone();

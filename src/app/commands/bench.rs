@@ -6,6 +6,7 @@ use crate::{
         cli::{BenchArgs, BenchCommand},
         view::line,
     },
+    env::Env,
     events::{
         report_parts::{BatchCost, PhaseCost},
         reports::Report,
@@ -39,7 +40,7 @@ pub(super) fn run(args: BenchArgs) -> Result<(), CommandError> {
     let cost = pool.inside(|| step(&run, threads, rounds, &pool)).map_err(TrainError::from)?;
     let speedup = args
         .critical_path
-        .map(|threads| critical_path(&run, threads.into(), rounds))
+        .map(|threads| critical_path(Env::process(), &run, threads.into(), rounds))
         .transpose()
         .map_err(TrainError::from)?;
 

@@ -18,6 +18,7 @@ use crate::{
         installer::{programs, server},
         view::line,
     },
+    env::Env,
     node::{
         description::{contributing_line, preparation::Preparation},
         joining::{
@@ -47,7 +48,9 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
     let at = or_loopback(at);
     let searching = runtime()?;
     let mut network = args.network.visitor()?;
-    let find = async |network: &mut Config| find_joinable(network, args.run.as_deref()).await;
+    let find = async |network: &mut Config| {
+        find_joinable(Env::process(), network, args.run.as_deref()).await
+    };
     let run = match searching.block_on(unlocking(&mut network, find)) {
         Err(CommandError::NothingYet(_)) if args.run.is_none() => None,
         found => Some(found?),
@@ -70,7 +73,7 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
         Some(Joinable::Preparation(job)) => {
             format!("to join {}, paste the line for each machine's system", job.label())
         }
-        None if !Catalogue::of_user().solo_jobs(None).is_empty() => {
+        None if !Catalogue::of(Env::process()).solo_jobs(None).is_empty() => {
             format!("{TAKES_NO_HELP}. Machines that paste their line wait for that")
         }
         None => "no run was found; machines that paste their line wait for the next one".to_owned(),
@@ -87,7 +90,7 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
 
 /// Whether it was chosen on this machine, every shell passes it on as it is, and it cannot be taken for a flag.
 fn is_safe_in_line(name: &str) -> bool {
-    let own = Catalogue::of_user().read().pending;
+    let own = Catalogue::of(Env::process()).read().pending;
     own.iter().any(|job| job.name.as_deref() == Some(name))
         && name.is_ascii()
         && !name.starts_with('-')

@@ -10,6 +10,7 @@ use crate::{
         },
     },
     data::listed_names,
+    env::Env,
     events::reports::Report,
     node::{
         joining::{
@@ -48,7 +49,7 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
     for folder in unreadable.iter().filter(|_| !args.json) {
         line(&unreadable_as_text(folder));
     }
-    let index = Catalogue::of_user().read();
+    let index = Catalogue::of(Env::process()).read();
     let entry_of = |run: &KeptRun| {
         let id = run.id();
         index.runs().find(|entry| entry.run == id && entry.scope.storage == Storage::Default)
@@ -71,7 +72,11 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
             Role::Asked => "",
             Role::Joined | Role::Helped => " (helped)",
         };
-        line(&if args.json { kept_as_json(run, role) } else { kept_as_text(run) + remark });
+        line(&if args.json {
+            kept_as_json(Env::process(), run, role)
+        } else {
+            kept_as_text(Env::process(), run) + remark
+        });
     }
     if is_table {
         run_table(rows).print();
@@ -88,16 +93,16 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
 /// Returns the rows for the table of a terminal, and prints whatever no table shows.
 fn list_live(args: &RunsArgs) -> Result<Vec<RunRow>, CommandError> {
     let network = args.network.visitor()?;
-    let online = Online::start(&network)?;
-    let lookout = online.block_on(Lookout::open(&network))?;
+    let online = Online::start(Env::process(), &network)?;
+    let lookout = online.block_on(Lookout::open(Env::process(), &network))?;
     let Discovery { mut runs, locked, preparing, invitations, mismatch, .. } =
         online.block_on(lookout.listen(LISTEN_TIME, LISTEN_TIME));
     let mut offered = online.block_on(past_runs(lookout.net()));
     offered.retain(|past| {
         !past.holders.is_empty() && runs.iter().all(|run| run.id != past.network_id)
     });
-    online.block_on(add_details(&mut runs, &network));
-    let solo = Catalogue::of_user().solo_jobs(None);
+    online.block_on(add_details(Env::process(), &mut runs, &network));
+    let solo = Catalogue::of(Env::process()).solo_jobs(None);
     if runs.len() + solo.len() + locked.len() + preparing.len() + invitations.len() == 0
         && !args.json
     {

@@ -18,6 +18,7 @@ use crate::{
         },
     },
     data::{kind_of, listed_names},
+    env::Env,
     events::{
         Stage,
         report_parts::{DataStatus, PeerStatus, ShardStatus},
@@ -63,10 +64,11 @@ struct Status<'a> {
 
 pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
     let mut network = args.network.visitor()?;
-    Online::start(&network)?.block_on(async {
-        let around =
-            unlocking(&mut network, async |network| overview(network, args.run.as_deref()).await)
-                .await?;
+    Online::start(Env::process(), &network)?.block_on(async {
+        let around = unlocking(&mut network, async |network| {
+            overview(Env::process(), network, args.run.as_deref()).await
+        })
+        .await?;
         let run = match &around.subject {
             Subject::Run(run) => run,
             Subject::Preparation(job) => {
@@ -81,7 +83,7 @@ pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
 
         description::aim(&mut network, run.id);
         let spec = run.spec()?;
-        let observer = Observer::listen(spec, network, listen_time()).await?;
+        let observer = Observer::listen(Env::process(), spec, network, listen_time()).await?;
         let data = observer.descriptions().values().find_map(|about| about.data.as_ref());
         let status = Status {
             run,

@@ -4,6 +4,7 @@ use super::shared::{access::unlocking, error::CommandError};
 use crate::{
     app::{cli::StopArgs, view},
     data::counted,
+    env::Env,
     events::{Note, Topic, notes::note},
     node::{
         joining::network::endpoint::Online,
@@ -17,8 +18,11 @@ pub(super) fn run(args: StopArgs) -> Result<(), CommandError> {
     asked.map_or(Ok(()), check_run)?;
     let mut sink = view::for_command(args.json, false);
     let mut visitor = args.network.visitor()?;
-    let stop = async |visitor: &mut ffp2p_net::Config| stop_run(visitor, asked, &mut *sink).await;
-    let (run, outcome) = Online::start(&visitor)?.block_on(unlocking(&mut visitor, stop))?;
+    let stop = async |visitor: &mut ffp2p_net::Config| {
+        stop_run(Env::process(), visitor, asked, &mut *sink).await
+    };
+    let (run, outcome) =
+        Online::start(Env::process(), &visitor)?.block_on(unlocking(&mut visitor, stop))?;
 
     let message = match outcome {
         Outcome::Stopped => format!(

@@ -11,6 +11,7 @@ use super::shared::{
 };
 use crate::{
     app::{awake::Awake, cli::TrainArgs},
+    env::Env,
     job::{Job, Mode},
 };
 
@@ -23,7 +24,7 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
         ..command_job(args.spec.read()?).threads(threads).with_out(args.output.out.clone())
     };
     if args.output.dry_run {
-        return dry_run::run(&job, &args.output, job.budget(true));
+        return dry_run::run(&job, &args.output, job.budget(Env::process(), true));
     }
     let signals = Signals::listen()?;
     let mut sink = event_sinks(
@@ -34,7 +35,7 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     )?;
     let _awake = Awake::new("training");
     sink.expect_within(job.time);
-    let job = job.open(Mode::Alone, signals.stopper(), &mut *sink)?;
+    let job = job.open(Env::process(), Mode::Alone, signals.stopper(), &mut *sink)?;
     let mut sink = RunNotes::new(sink, &args.output);
     sink.earlier_run(job.earlier_run.clone());
     sink.explain_score(&job.run);

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use serde_json::json;
 
 use crate::{
+    env::Env,
     events::Event,
     model::{AnswerForm, Model, Which},
     store::kept::{assembly::assemble, listing::kept_runs},
@@ -45,8 +46,10 @@ impl RunResult {
             let hash = hash?;
             let mut loaded = self.loaded.lock();
             if loaded.as_ref().is_none_or(|(own, _)| *own != hash) {
-                let run = kept_runs().into_iter().find(|run| run.id().to_string() == id)?;
-                let model = assemble(&run.spec, &run.stores, true, Which::Best).ok()?;
+                let run =
+                    kept_runs(Env::process()).into_iter().find(|run| run.id().to_string() == id)?;
+                let model =
+                    assemble(Env::process(), &run.spec, &run.stores, true, Which::Best).ok()?;
                 *loaded = (model.hash().to_string() == hash).then_some((hash, model));
             }
             loaded.as_ref().map(|(_, model)| answer(model))

@@ -31,6 +31,7 @@ use crate::{
     },
     cache::models::model_path,
     data::BackboneId,
+    env::Env,
     spec::HubName,
     text::megabytes,
 };
@@ -53,6 +54,7 @@ pub(crate) struct EncoderDownload<'a> {
 impl<'a> EncoderDownload<'a> {
     /// Takes the network from the cache of the hub's own clients. Returns whether that has it.
     pub(crate) fn import_from_client(
+        env: &Env,
         hub: &Hub,
         name: &HubName,
         expected: Option<&BackboneId>,
@@ -60,7 +62,7 @@ impl<'a> EncoderDownload<'a> {
         let Some((folder, origin)) = hub.client_snapshot(name) else { return Ok(false) };
         match ModelFolder::open(&folder).and_then(|folder| folder.quantize()) {
             Ok(file) if is_expected(&file, expected) => {
-                keep(&file, name, &origin)?;
+                keep(env, &file, name, &origin)?;
                 Ok(true)
             }
             Err(error) if error.is_shortage() => Err(error.into()),
@@ -136,18 +138,23 @@ impl<'a> EncoderDownload<'a> {
         format!("{} ({}, {size}, {})", self.config.title(), self.name.repository(), self.licence)
     }
 
-    pub(crate) fn run(&self, hub: &Hub, watch: &mut dyn FnMut(Progress)) -> Result<(), HubError> {
+    pub(crate) fn run(
+        &self,
+        env: &Env,
+        hub: &Hub,
+        watch: &mut dyn FnMut(Progress),
+    ) -> Result<(), HubError> {
         let range = self.range();
         let key = blake3::hash(format!("{} {:?} {range:?}", self.origin, self.sha256).as_bytes());
-        let partial = model_path(&key.to_hex()).and_then(|target| {
+        let partial = model_path(env, &key.to_hex()).and_then(|target| {
             PartialFile::claim(&target, hub.sleep, || watch(Progress::OtherProcess))
         });
         let mut partial = partial.map_err(ImportError::Cache)?;
         // Another process may have finished meanwhile, or the commit has been asked for under another name.
-        if let Some(id) = self.expected.cloned().or_else(|| pinned(&self.origin.to_string()))
-            && missing_networks(&id).is_empty()
+        if let Some(id) = self.expected.cloned().or_else(|| pinned(env, &self.origin.to_string()))
+            && missing_networks(env, &id).is_empty()
         {
-            return Ok(pin(&self.name.to_string(), &id)?);
+            return Ok(pin(env, &self.name.to_string(), &id)?);
         }
         self.index.check_memory()?;
         let wanted = Wanted {
@@ -163,7 +170,7 @@ impl<'a> EncoderDownload<'a> {
         if !file.as_ref().is_err_and(ImportError::is_local) {
             partial.clear().map_err(ImportError::Cache)?;
         }
-        Ok(keep(&file?, self.name, &self.origin)?)
+        Ok(keep(env, &file?, self.name, &self.origin)?)
     }
 
     /// `None` if these are the wrong bytes. The right ones may still be unusable.
@@ -185,9 +192,14 @@ fn is_expected(file: &QuantizedFile, expected: Option<&BackboneId>) -> bool {
     expected.is_none_or(|id| id.hash() == file.id(None).hash())
 }
 
-fn keep(file: &QuantizedFile, name: &HubName, origin: &HubName) -> Result<(), ImportError> {
-    let id = file.keep(Some(origin))?;
-    [origin, name].iter().try_for_each(|name| pin(&name.to_string(), &id))
+fn keep(
+    env: &Env,
+    file: &QuantizedFile,
+    name: &HubName,
+    origin: &HubName,
+) -> Result<(), ImportError> {
+    let id = file.keep(env, Some(origin))?;
+    [origin, name].iter().try_for_each(|name| pin(env, &name.to_string(), &id))
 }
 
 fn sha256_of(mut file: &File) -> io::Result<String> {

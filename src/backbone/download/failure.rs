@@ -158,6 +158,8 @@ pub(crate) enum FetchError {
     /// This machine lacks disk space or memory, which is no reason for a weaker model.
     #[error("{0}")]
     Shortage(String),
+    #[error(transparent)]
+    Cancelled(#[from] crate::env::Cancelled),
 }
 
 impl From<String> for FetchError {

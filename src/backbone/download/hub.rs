@@ -18,9 +18,9 @@ use crate::{
     backbone::{encoders::tensor_index::WEIGHTS, hub_file::HubFile, weights::missing_networks},
     cache::models,
     data::BackboneId,
+    env::Env,
     events::report_parts::Download,
     spec::{HubName, origin_of},
-    system::context,
 };
 
 /// The megabytes that are downloaded of the documented encoders. Those of others are known only to the hub.
@@ -35,14 +35,15 @@ const MEGABYTES: [(&str, u64); 6] = [
 
 /// The hub, or the mirror that the user's variables name.
 pub(crate) struct Hub {
+    pub(super) env: Env,
     pub(super) environment: Environment,
     /// Tests do not wait.
     pub(super) sleep: fn(Duration),
 }
 
 impl Hub {
-    pub(crate) fn of_user() -> Self {
-        Self { environment: Environment::of_process(), sleep: context::sleep }
+    pub(crate) fn of(env: &Env) -> Self {
+        Self { env: env.clone(), environment: Environment::of_process(), sleep: std::thread::sleep }
     }
 
     /// The endpoint's host and port, without any password.
@@ -88,15 +89,16 @@ impl Hub {
             };
             Some(Download { name: name.to_owned(), bytes: Some(network.size()) })
         };
-        missing_networks(id).iter().filter_map(download).collect()
+        missing_networks(&self.env, id).iter().filter_map(download).collect()
     }
 
     /// The file, if one of the hub's own clients has downloaded it.
     pub(crate) fn cached_by_client(&self, file: &HubFile) -> Option<Bytes> {
         let snapshots = self.client_folder(file.repository)?.join("snapshots");
         let mut snapshots = snapshots.read_dir().ok()?.flatten();
-        snapshots
-            .find_map(|snapshot| models::read_verified(&snapshot.path().join(file.name), file.blob))
+        snapshots.find_map(|snapshot| {
+            models::read_verified(&self.env, &snapshot.path().join(file.name), file.blob)
+        })
     }
 
     /// Downloads the file into the user's cache of models.
@@ -105,8 +107,13 @@ impl Hub {
         file: &HubFile,
         watch: &mut dyn FnMut(Progress),
     ) -> Result<(), DownloadError> {
-        let target = models::model_path(&file.blob.hash.to_string())?;
-        self.download_to(file, &target, |bytes| models::keep_model(file.blob, bytes), watch)
+        let target = models::model_path(&self.env, &file.blob.hash.to_string())?;
+        self.download_to(
+            file,
+            &target,
+            |bytes| models::keep_model(&self.env, file.blob, bytes),
+            watch,
+        )
     }
 
     /// `keep` writes the verified bytes to `target`, where other processes find them.
@@ -119,7 +126,7 @@ impl Hub {
     ) -> Result<(), DownloadError> {
         let waiting = || watch(Progress::OtherProcess);
         let mut partial = PartialFile::claim(target, self.sleep, waiting)?;
-        if models::read_verified(target, file.blob).is_none() {
+        if models::read_verified(&self.env, target, file.blob).is_none() {
             let HubFile { repository, revision, name, blob, .. } = *file;
             let wanted =
                 Wanted { repository, revision, name, size: blob.size, range: 0..blob.size };

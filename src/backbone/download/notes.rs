@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use super::failure::Progress;
 use crate::{
     data::{BackboneId, MAX_PHOTO_SIDE},
+    env::Env,
     events::{EventSink, Note, NoteKind, Topic, notes::note},
     spec::{origin_of, pinned_encoders, pretrained_of, text_description},
-    system::context::Context,
     text::{duration, megabytes},
 };
 
@@ -16,6 +16,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(10);
 
 /// A progress callback for a file of `size` bytes, which `what` describes.
 pub(crate) fn download_notes(
+    env: &Env,
     sink: &mut dyn EventSink,
     what: &str,
     size: u64,
@@ -23,9 +24,9 @@ pub(crate) fn download_notes(
     let mut began = Instant::now();
     let mut before = 0;
     let mut next = Duration::from_secs(1);
-    let context = Context::current();
+    let env = env.clone();
     move |progress| {
-        context.pause_or_cancel();
+        _ = env.check();
         let message = match progress {
             Progress::OtherProcess => format!("waiting for another process that downloads {what}"),
             Progress::Begun { kept } => {

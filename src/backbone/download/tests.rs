@@ -16,7 +16,7 @@ use super::{
     transfer::{MAX_REQUESTS, MAX_RETRIES, PartialFile, path_for},
     *,
 };
-use crate::{backbone::HubFile, spec::HubName};
+use crate::{backbone::HubFile, env::Env, spec::HubName};
 
 const SIZE: usize = 1000;
 
@@ -130,7 +130,11 @@ impl Machine {
 
     /// Checks that success means the right file and nothing else, and failure no file.
     fn download_with(&mut self, variables: &[(&str, &str)]) -> Result<(), String> {
-        let hub = Hub { environment: Environment::of(variables), sleep: drop };
+        let hub = Hub {
+            env: Env::process().clone(),
+            environment: Environment::of(variables),
+            sleep: drop,
+        };
         let keep = |bytes: &[u8]| fs::write(&self.target, bytes);
         let result = hub
             .download_to(&file(), &self.target, keep, &mut |progress| self.progress.push(progress));
@@ -151,7 +155,11 @@ impl Machine {
     /// Why a repository with these replies is refused.
     fn refusal(&mut self, replies: impl IntoIterator<Item = Reply>) -> String {
         let (endpoint, _) = serve(replies);
-        let hub = Hub { environment: Environment::of(&[("HF_ENDPOINT", &endpoint)]), sleep: drop };
+        let hub = Hub {
+            env: Env::process().clone(),
+            environment: Environment::of(&[("HF_ENDPOINT", &endpoint)]),
+            sleep: drop,
+        };
         let name = HubName::parse("a/b").unwrap();
         let watch = &mut |progress| self.progress.push(progress);
         EncoderDownload::prepare(&hub, &name, None, watch).err().unwrap().to_string()
@@ -278,7 +286,11 @@ fn a_second_process_waits_for_the_first_but_not_for_ever() {
     let mut machine = Machine::new();
     let mut first = PartialFile::claim(&machine.target, drop, || ()).ok();
     let (endpoint, requests) = serve([Reply::Whole(SIZE)]);
-    let hub = Hub { environment: Environment::of(&[("HF_ENDPOINT", &endpoint)]), sleep: drop };
+    let hub = Hub {
+        env: Env::process().clone(),
+        environment: Environment::of(&[("HF_ENDPOINT", &endpoint)]),
+        sleep: drop,
+    };
     let mut finish_first = |progress| {
         assert_eq!(progress, Progress::OtherProcess);
         fs::write(&machine.target, content()).unwrap();
@@ -297,7 +309,7 @@ fn a_second_process_waits_for_the_first_but_not_for_ever() {
 fn the_clients_cache_counts_only_with_the_right_hash() {
     let folder = tempfile::tempdir().unwrap();
     let environment = Environment::of(&[("HF_HOME", folder.path().to_str().unwrap())]);
-    let hub = Hub { environment, sleep: drop };
+    let hub = Hub { env: Env::process().clone(), environment, sleep: drop };
     for (revision, bytes, is_found) in [("old", vec![7; SIZE], false), ("new", content(), true)] {
         let snapshot = folder.path().join("hub/models--a--b/snapshots").join(revision);
         fs::create_dir_all(&snapshot).unwrap();
@@ -310,7 +322,11 @@ fn the_clients_cache_counts_only_with_the_right_hash() {
 fn a_file_that_exceeds_the_disk_is_not_begun() {
     let size = 1 << 60;
     let (endpoint, _) = serve([status(&format!("206 Part\r\ncontent-range: bytes 0-9/{size}"))]);
-    let hub = Hub { environment: Environment::of(&[("HF_ENDPOINT", &endpoint)]), sleep: drop };
+    let hub = Hub {
+        env: Env::process().clone(),
+        environment: Environment::of(&[("HF_ENDPOINT", &endpoint)]),
+        sleep: drop,
+    };
     let huge = HubFile { blob: BlobRef { size, ..file().blob }, ..file() };
     let machine = Machine::new();
     let error = hub.download_to(&huge, &machine.target, |_| Ok(()), &mut drop).unwrap_err();

@@ -13,6 +13,7 @@ use crate::{
     backbone::hub_file::blob_of,
     cache::models::{is_known_intact, kept_model},
     data::{BackboneId, file_state},
+    env::Env,
 };
 
 pub(crate) struct ModelFolder {
@@ -45,12 +46,12 @@ impl ModelFolder {
     }
 
     /// Puts it into the cache, unless the same content has been imported before.
-    pub(crate) fn import(folder: &Path) -> Result<BackboneId, ImportError> {
+    pub(crate) fn import(env: &Env, folder: &Path) -> Result<BackboneId, ImportError> {
         let path = std::path::absolute(folder.join(WEIGHTS))?;
         let state = file_state(&path);
         let mut opened = Self::open(folder)?;
-        let is_intact = |blob| is_known_intact(blob) || kept_model(blob).is_some();
-        let cached = |key: &str| pinned(key).filter(|id| is_intact(blob_of(id)));
+        let is_intact = |blob| is_known_intact(env, blob) || kept_model(env, blob).is_some();
+        let cached = |key: &str| pinned(env, key).filter(|id| is_intact(blob_of(id)));
         // A job asks several times, and hashing a large network takes seconds.
         let state = state.map(|state| format!("{:?} {path:?} {state:?}", opened.config));
         if let Some(id) = state.as_deref().and_then(cached) {
@@ -61,10 +62,13 @@ impl ModelFolder {
         let content = format!("{:?} {hash}", opened.config);
         let id = match cached(&content) {
             Some(id) => id,
-            None => opened.quantize()?.keep(None).and_then(|id| pin(&content, &id).map(|()| id))?,
+            None => opened
+                .quantize()?
+                .keep(env, None)
+                .and_then(|id| pin(env, &content, &id).map(|()| id))?,
         };
         // This only saves time, and the cache may be read-only.
-        drop(state.map(|state| pin(&state, &id)));
+        drop(state.map(|state| pin(env, &state, &id)));
         Ok(id)
     }
 }

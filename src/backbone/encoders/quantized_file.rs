@@ -18,6 +18,7 @@ use crate::{
     backbone::hub_file::blob_of,
     cache::models::keep_model,
     data::BackboneId,
+    env::Env,
     ff::{Encoder, Pretrained, Tensor, TextDescription, signed_bytes},
     spec::{HubName, encoder_weights, pinned_encoders, text_weights},
 };
@@ -84,9 +85,13 @@ impl QuantizedFile {
     }
 
     /// Puts it into the cache.
-    pub(crate) fn keep(&self, origin: Option<&HubName>) -> Result<BackboneId, ImportError> {
+    pub(crate) fn keep(
+        &self,
+        env: &Env,
+        origin: Option<&HubName>,
+    ) -> Result<BackboneId, ImportError> {
         let id = self.id(origin);
-        keep_model(blob_of(&id), &self.bytes).map_err(ImportError::Cache)?;
+        keep_model(env, blob_of(&id), &self.bytes).map_err(ImportError::Cache)?;
         Ok(id)
     }
 }

@@ -11,8 +11,6 @@ use std::{
 
 use ffp2p_proto::Hash;
 
-use crate::system::context::Context;
-
 /// The inputs and audits that the thread has at a time. Both of its channels have room for all, so neither side blocks the other.
 const MAX_UNDER_WAY: usize = 1024;
 
@@ -40,9 +38,7 @@ impl Auditor {
     pub(super) fn start(compute: Arc<Compute>, batch_len: usize) -> Self {
         let (inputs, waiting) = mpsc::sync_channel::<(Hash, Vec<u8>)>(MAX_UNDER_WAY);
         let (done, audits) = mpsc::sync_channel(MAX_UNDER_WAY);
-        let context = Context::current();
         let thread = thread::spawn(move || {
-            context.adopt_thread();
             while let Ok(first) = waiting.recv() {
                 let (keys, inputs): (Vec<_>, Vec<_>) =
                     iter::once(first).chain(waiting.try_iter()).take(batch_len).unzip();

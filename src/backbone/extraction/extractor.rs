@@ -15,6 +15,7 @@ use crate::{
         weights::{Backbone, in_parts},
     },
     data::{BackboneId, PHOTO_SIDE},
+    env::Env,
     ff::{Fidelity, Workers as _},
     spec::text_description,
     system::pool::Pool,
@@ -41,10 +42,10 @@ pub(crate) enum Extractor {
 }
 
 impl Extractor {
-    pub(crate) fn cached(id: &BackboneId) -> Result<Self, FeaturesError> {
+    pub(crate) fn cached(env: &Env, id: &BackboneId) -> Result<Self, FeaturesError> {
         match text_description(id) {
-            Some(_) => TextEncoder::cached(id).map(Self::Texts),
-            None => Backbone::cached(id).map(Self::Photos),
+            Some(_) => TextEncoder::cached(env, id).map(Self::Texts),
+            None => Backbone::cached_in(env, id).map(Self::Photos),
         }
     }
 

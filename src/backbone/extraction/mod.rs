@@ -26,17 +26,13 @@ use crate::{
         files::{scratch_folder, scratch_store},
     },
     data::{
-        BackboneId, Data, FileHash, Source, StoredRows, Tones, Turn, Watch, cache_size, disk_room,
-        memory, photo,
+        BackboneId, Data, FileHash, Source, StoredRows, Tones, TryWatch, Turn, Watch, cache_size,
+        disk_room, memory, photo,
     },
+    env::Env,
     ff::Workers as _,
     spec::feature_bytes,
-    system::{
-        activity::Working,
-        context::{is_paused, sleep},
-        control::CONTROL_POLL,
-        pool::Pool,
-    },
+    system::{activity::Working, control::CONTROL_POLL, pool::Pool},
 };
 use round::Round;
 use shared::HelperCache;
@@ -54,23 +50,27 @@ pub fn extract(
     backbone: &BackboneId,
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
-    extract_with(images, source, backbone, Turn::First, None, watch)
+    extract_with(Env::process(), images, source, backbone, Turn::First, None, &mut |done, of| {
+        watch(done, of);
+        Ok(())
+    })
 }
 
 /// As [`extract`], with a choice of when photos get their Exif orientation, and of a team that helps.
 pub(crate) fn extract_with(
+    env: &Env,
     images: Data,
     source: Option<&Source>,
     backbone: &BackboneId,
     turn: Turn,
     help: Option<&Team>,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Data, FeaturesError> {
     if !images.are_images() {
         return Err(FeaturesError::NotImages);
     }
     let id = backbone;
-    let network = Extractor::Photos(Backbone::cached(id)?);
+    let network = Extractor::Photos(Backbone::cached_in(env, id)?);
     let backbone = Loaded { id, network: &network, help };
     let images = if matches!(source, Some(Source::Folder { .. })) {
         images
@@ -78,6 +78,7 @@ pub(crate) fn extract_with(
         images.without_originals()
     };
     let features = of_samples(
+        env,
         &images,
         &Vec::from_iter(0..images.sample_count()),
         source,
@@ -93,20 +94,21 @@ pub(super) type Visit<'a> = dyn FnMut(&mut dyn FnMut(&[u8])) + 'a;
 
 /// The features of each of `files`, or `None` if it is no usable image. `visit` is called if the cache lacks any.
 pub(super) fn of_image_files(
+    env: &Env,
     files: &[FileHash],
     id: &BackboneId,
     visit: &mut Visit<'_>,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Vec<Option<Vec<u8>>>, FeaturesError> {
     if files.is_empty() {
         return Ok(Vec::new());
     }
-    let network = Extractor::Photos(Backbone::cached(id)?);
+    let network = Extractor::Photos(Backbone::cached_in(env, id)?);
     let backbone = Loaded { id, network: &network, help: None };
     let key = |file: &FileHash| file_key(file, Tones::default(), Turn::First);
     let prepare = |file: &[u8]| photo(file, Tones::default(), id.frame()).ok();
     let mut work =
-        Extraction::new(&Vec::from_iter(files.iter().map(key)), backbone, &prepare, watch)?;
+        Extraction::new(env, &Vec::from_iter(files.iter().map(key)), backbone, &prepare, watch)?;
     if !work.missing.is_empty() {
         visit(&mut |file| work.offer(key(blake3::hash(file).as_bytes()), file));
         work.flush();
@@ -130,37 +132,43 @@ fn file_key(file: &FileHash, tones: Tones, turn: Turn) -> FileHash {
 
 /// Removes the features of these image files from the cache, however they were read.
 #[cfg(feature = "net")]
-pub(crate) fn forget_photos(files: &std::collections::BTreeSet<FileHash>) {
+pub(crate) fn forget_photos(env: &Env, files: &std::collections::BTreeSet<FileHash>) {
     let ways = (1..=16)
         .flat_map(|bits| [Turn::First, Turn::Last].map(|turn| (Tones::of_bits(bits), turn)));
     let keys =
         ways.flat_map(|(tones, turn)| files.iter().map(move |file| file_key(file, tones, turn)));
-    crate::cache::features::erase(&keys.filter_map(|key| key.first_chunk().copied()).collect());
+    crate::cache::features::erase(
+        env,
+        &keys.filter_map(|key| key.first_chunk().copied()).collect(),
+    );
 }
 
 /// The features of some samples of a folder. They are cached, so the whole set does not compute them again.
 pub(crate) fn extract_some(
+    env: &Env,
     images: &Data,
     samples: &[usize],
     source: &Source,
     id: &BackboneId,
     help: Option<&Team>,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Vec<u8>, FeaturesError> {
-    let backbone = Loaded { id, network: &Extractor::Photos(Backbone::cached(id)?), help };
-    let features = of_samples(images, samples, Some(source), backbone, Turn::First, watch)?;
+    let backbone = Loaded { id, network: &Extractor::Photos(Backbone::cached_in(env, id)?), help };
+    let features = of_samples(env, images, samples, Some(source), backbone, Turn::First, watch)?;
     Ok(features.read(0..samples.len()).rows().flatten().copied().collect())
 }
 
 /// The features of a set's test samples.
 pub(crate) fn extract_test(
+    env: &Env,
     images: &Data,
     id: &BackboneId,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<StoredRows, FeaturesError> {
-    let backbone = Loaded { id, network: &Extractor::Photos(Backbone::cached(id)?), help: None };
+    let backbone =
+        Loaded { id, network: &Extractor::Photos(Backbone::cached_in(env, id)?), help: None };
     let samples = Vec::from_iter(images.train_split().count()..images.sample_count());
-    of_samples(images, &samples, None, backbone, Turn::First, watch)
+    of_samples(env, images, &samples, None, backbone, Turn::First, watch)
 }
 
 fn sample_key(images: &Data, sample: usize, turn: Turn) -> FileHash {
@@ -173,21 +181,22 @@ fn sample_key(images: &Data, sample: usize, turn: Turn) -> FileHash {
 }
 
 /// The share of a set's photos whose features this machine has yet to compute.
-pub(crate) fn uncached_share(images: &Data, id: &BackboneId) -> f64 {
+pub(crate) fn uncached_share(env: &Env, images: &Data, id: &BackboneId) -> f64 {
     let keys =
         (0..images.sample_count()).map(|sample| (sample_key(images, sample, Turn::First), ()));
     let keys = BTreeMap::from_iter(keys);
-    keys.len().saturating_sub(FeatureCache::count_cached(id, &keys)) as f64
+    keys.len().saturating_sub(FeatureCache::count_cached(env, id, &keys)) as f64
         / keys.len().max(1) as f64
 }
 
 fn of_samples(
+    env: &Env,
     images: &Data,
     samples: &[usize],
     source: Option<&Source>,
     backbone: Loaded<'_>,
     turn: Turn,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<StoredRows, FeaturesError> {
     // Without turned files both orders give the same features, and older caches serve as they are.
     let [own, other] =
@@ -199,7 +208,7 @@ fn of_samples(
         backbone.id.frame().turned(if images.has_turned_files() { own } else { Turn::First });
     let key = |sample, turn| sample_key(images, sample, turn);
     let keys = Vec::from_iter(samples.iter().map(|sample| key(*sample, own)));
-    let mut work = Extraction::new(&keys, backbone, &|photo| Some(photo.to_vec()), watch)?;
+    let mut work = Extraction::new(env, &keys, backbone, &|photo| Some(photo.to_vec()), watch)?;
     if images.has_originals() && backbone.id.side().is_none() && !work.missing.is_empty() {
         let upright = samples.iter().filter(|sample| !images.is_turned(**sample));
         work.adopt_twins(upright.map(|sample| (key(*sample, other), key(*sample, own))).collect());
@@ -210,12 +219,11 @@ fn of_samples(
         }
         let wanted = Vec::from_iter(work.missing.values().map(|copies| samples[copies[0]]));
         let mut offered = 0;
-        let read =
-            images.each_photo(&wanted, frame, Pool::default_threads(1), &mut |sample, photo| {
-                work.offer(key(sample, own), &photo);
-                offered += 1;
-                work.failure.is_none()
-            });
+        let read = images.each_photo(&wanted, frame, env.threads(), &mut |sample, photo| {
+            work.offer(key(sample, own), &photo);
+            offered += 1;
+            work.failure.is_none()
+        });
         if offered < wanted.len() {
             work.failure.get_or_insert(
                 read.map_or_else(FeaturesError::from, |()| FeaturesError::changed(source)),
@@ -237,9 +245,10 @@ struct Loaded<'a> {
 type Prepare<'a> = dyn Fn(&[u8]) -> Option<Vec<u8>> + Sync + 'a;
 
 struct Extraction<'a, 'w> {
+    env: Env,
     backbone: Loaded<'a>,
     prepare: &'a Prepare<'a>,
-    watch: &'a mut Watch<'w>,
+    watch: &'a mut TryWatch<'w>,
     pool: Pool,
     cache: Option<OwnCache>,
     /// Set while a team helps.
@@ -258,20 +267,22 @@ struct Extraction<'a, 'w> {
 impl<'a, 'w> Extraction<'a, 'w> {
     /// Starts with the features that the cache has for the samples' `keys`.
     fn new(
+        env: &Env,
         keys: &[FileHash],
         backbone: Loaded<'a>,
         prepare: &'a Prepare<'a>,
-        watch: &'a mut Watch<'w>,
+        watch: &'a mut TryWatch<'w>,
     ) -> Result<Self, FeaturesError> {
         let width = feature_bytes(backbone.id);
         let room = memory::require(keys.len() as u64 * PHOTO_BYTES);
         let features = room
-            .and_then(|()| StoredRows::new(scratch_store(), keys.len(), width))
+            .and_then(|()| StoredRows::new(scratch_store(env), keys.len(), width))
             .map_err(FeaturesError::disk)?;
         let mut missing = BTreeMap::<_, Vec<_>>::new();
         keys.iter().zip(0..).for_each(|(key, at)| missing.entry(*key).or_default().push(at));
-        let pool = Pool::new(feature_threads());
+        let pool = Pool::new(feature_threads(env));
         let mut work = Self {
+            env: env.clone(),
             backbone,
             prepare,
             watch,
@@ -285,7 +296,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
             failure: None,
             claim: None,
         };
-        match OwnCache::open(backbone.id) {
+        match OwnCache::open(env, backbone.id) {
             Ok(mut cache) => {
                 // Pairs that share one network are different jobs.
                 let salt = blake3::hash(format!("{:?}", backbone.id).as_bytes());
@@ -293,7 +304,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
                 work.take_cached(&mut cache, &job);
                 // The set itself comes first.
                 work.cache = (2 * work.missing.len() as u64 * width as u64
-                    <= disk_room(&scratch_folder()).max(cache_size()))
+                    <= disk_room(&scratch_folder(env)).max(cache_size()))
                 .then_some(cache);
             }
             Err(error) => tracing::debug!(%error, "features are not cached"),
@@ -310,7 +321,10 @@ impl<'a, 'w> Extraction<'a, 'w> {
             return;
         }
         let watch = |done| (self.watch)((done as usize).min(wanted - 1), wanted);
-        self.claim = cache.claim(job, &before, watch);
+        match cache.claim(job, &before, watch) {
+            Ok(claim) => self.claim = claim,
+            Err(cancelled) => self.failure = Some(cancelled.into()),
+        }
         if cache.records() != before {
             self.put_cached(cache);
         }
@@ -364,13 +378,17 @@ impl<'a, 'w> Extraction<'a, 'w> {
 
     fn report(&mut self) {
         let delivered = self.shared.as_ref().map_or(0, SharedWork::delivered);
-        (self.watch)(self.total - self.missing.len() + delivered, self.total);
+        if let Err(cancelled) =
+            (self.watch)(self.total - self.missing.len() + delivered, self.total)
+        {
+            self.failure = Some(cancelled.into());
+        }
     }
 
     fn wait_while_paused(&mut self) {
-        while is_paused() {
+        while self.env.is_paused() && self.failure.is_none() {
             self.report();
-            sleep(CONTROL_POLL);
+            std::thread::sleep(CONTROL_POLL);
         }
     }
 
@@ -472,7 +490,7 @@ impl<'a> Extraction<'a, '_> {
     fn share(&mut self, team: &'a Team, offer_all: impl Fn(&mut Self)) {
         let Loaded { id, network, .. } = self.backbone;
 
-        let mut cache = FeatureCache::of_helpers(id).ok();
+        let mut cache = FeatureCache::of_helpers(&self.env, id).ok();
         cache.take_if(|cache| {
             !self.adopt_if_sound(cache, team, &offer_all) && cache.clear().is_err()
         });
@@ -488,6 +506,7 @@ impl<'a> Extraction<'a, '_> {
         let cache = cache.map(|cache| Box::new(cache) as Box<dyn HelperCache>);
         let round = Round::for_features(id);
         self.shared = Some(SharedWork::new(
+            &self.env,
             team,
             &round,
             cache,

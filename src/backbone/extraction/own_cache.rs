@@ -8,6 +8,7 @@ use crate::{
     backbone::weights::{Backbone, in_parts},
     cache::features::{Claim, FeatureCache},
     data::{BackboneId, FileHash},
+    env::{Cancelled, Env},
     ff::Fidelity,
     system::pool::Pool,
 };
@@ -20,10 +21,10 @@ pub(super) struct OwnCache {
 }
 
 impl OwnCache {
-    pub(super) fn open(id: &BackboneId) -> io::Result<Self> {
+    pub(super) fn open(env: &Env, id: &BackboneId) -> io::Result<Self> {
         Ok(Self {
-            networks: FeatureCache::of_networks(id)?,
-            earlier: FeatureCache::of_earlier_pair(id),
+            networks: FeatureCache::of_networks(env, id)?,
+            earlier: FeatureCache::of_earlier_pair(env, id),
         })
     }
 
@@ -91,13 +92,14 @@ impl OwnCache {
         &self,
         keys: &blake3::Hash,
         before: &[u64],
-        mut watch: impl FnMut(u64),
-    ) -> Option<Claim> {
-        self.networks.first()?.claim(keys, std::thread::sleep, || {
+        mut watch: impl FnMut(u64) -> Result<(), Cancelled>,
+    ) -> Result<Option<Claim>, Cancelled> {
+        let Some(first) = self.networks.first() else { return Ok(None) };
+        first.claim(keys, std::thread::sleep, || {
             let counts = self.records().into_iter().zip(before);
             let done = counts.map(|(now, before)| now.saturating_sub(*before)).max().unwrap_or(0);
-            watch(done);
-            done
+            watch(done)?;
+            Ok(done)
         })
     }
 }

@@ -21,6 +21,7 @@ use super::{
 use crate::{
     cache::{features::FeatureCache, files::scratch_store},
     data::{FileHash, Place, SampleStore},
+    env::Env,
 };
 
 /// No further photo is dealt out while more than so many batches wait for this machine's audits.
@@ -77,6 +78,7 @@ pub(crate) struct SharedWork<'a> {
 
 impl<'a> SharedWork<'a> {
     pub(crate) fn new(
+        env: &Env,
         team: &'a Team,
         round: &Round,
         cache: Option<Box<dyn HelperCache + 'a>>,
@@ -100,7 +102,7 @@ impl<'a> SharedWork<'a> {
             inputs: Vec::new(),
             own: Rows::new(),
             by_helper: BTreeMap::new(),
-            store: scratch_store(),
+            store: scratch_store(env),
             tally: Tally::default(),
         }
     }

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use super::*;
-use crate::{backbone::Task, data::BackboneId};
+use crate::{backbone::Task, data::BackboneId, env::Env};
 
 #[test]
 fn helpers_that_lie_stall_or_vanish_change_no_feature() {
@@ -16,8 +16,14 @@ fn helpers_that_lie_stall_or_vanish_change_no_feature() {
     let [honest, late_liar, truncating, _stalled, vanishing] = helpers;
     let team = Team::new(PieceLeases::new(50, 1));
     helpers.into_iter().for_each(|helper| team.admit(helper));
-    let mut work =
-        SharedWork::new(&team, &Round::for_features(&backbone), None, 4, Box::new(compute));
+    let mut work = SharedWork::new(
+        Env::process(),
+        &team,
+        &Round::for_features(&backbone),
+        None,
+        4,
+        Box::new(compute),
+    );
     let mut voided = Vec::new();
     for number in 1..=PHOTOS {
         work.add([number; 32], &vec![number; photo_len]);
@@ -67,7 +73,14 @@ fn ones(photos: &[&[u8]]) -> Vec<u8> {
 /// A round in which the helper holds one piece.
 fn round<'a>(team: &'a Team, backbone: &BackboneId) -> (SharedWork<'a>, Hash) {
     team.admit(HELPER);
-    let mut work = SharedWork::new(team, &Round::for_features(backbone), None, 2, Box::new(ones));
+    let mut work = SharedWork::new(
+        Env::process(),
+        team,
+        &Round::for_features(backbone),
+        None,
+        2,
+        Box::new(ones),
+    );
     for number in 0..PHOTOS as u8 {
         work.add([number; 32], &vec![number; backbone.frame().values()]);
     }
@@ -124,7 +137,8 @@ fn with_busy_owner(forges: impl Fn(u8, u16) -> bool) -> (Rows, Tally) {
     };
     let team = Team::new(PieceLeases::new(20, 1));
     (0..6).for_each(|helper| team.admit(NodeId([helper; 32])));
-    let mut work = SharedWork::new(&team, &round, None, 4, Box::new(|photos| photos.concat()));
+    let mut work =
+        SharedWork::new(Env::process(), &team, &round, None, 4, Box::new(|photos| photos.concat()));
     work.checks.on_audited(Hash([0; 32]), &[], 1 << 40);
 
     for photo in 0..6000_u16 {

@@ -20,6 +20,7 @@ use super::{
 use crate::{
     backbone::missing_networks,
     data::{BackboneId, Data, FileHash},
+    env::Env,
 };
 
 /// Reduced photos or tokenized texts, one after the other, and their cache keys.
@@ -175,15 +176,15 @@ impl Team {
 /// The extraction's side.
 impl Team {
     /// Lets helpers fetch these networks, if they are here.
-    pub(crate) fn offer_weights(&self, id: &BackboneId) {
+    pub(crate) fn offer_weights(&self, env: &Env, id: &BackboneId) {
         let weights = Some(id.weights());
-        if self.weights() != weights && missing_networks(id).is_empty() {
+        if self.weights() != weights && missing_networks(env, id).is_empty() {
             self.0.lock().weights = weights;
         }
     }
 
-    pub(crate) fn ask_speeds(&self, backbone: &BackboneId) {
-        self.offer_weights(backbone);
+    pub(crate) fn ask_speeds(&self, env: &Env, backbone: &BackboneId) {
+        self.offer_weights(env, backbone);
         self.0.lock().timed = Some(backbone.clone());
     }
 

@@ -5,9 +5,10 @@ use crate::{
     backbone::{error::FeaturesError, loaded_networks::feature_threads, text::TextEncoder},
     cache::files::scratch_store,
     data::{
-        BackboneId, Column, Data, FileHash, Place, Remark, SampleStore, StoredRows, Texts, Watch,
-        counted,
+        BackboneId, Column, Data, FileHash, Place, Remark, SampleStore, StoredRows, Texts,
+        TryWatch, counted,
     },
+    env::Env,
     spec::text_description,
     system::pool::Pool,
     text::thousands,
@@ -26,14 +27,16 @@ struct Records {
 
 impl Records {
     fn new(
+        env: &Env,
         texts: &Texts,
         encoder: &TextEncoder,
-        watch: &mut Watch<'_>,
+        watch: &mut TryWatch<'_>,
     ) -> Result<Self, FeaturesError> {
-        let mut all = Self { store: scratch_store(), places: Vec::new(), keys: Vec::new(), cut: 0 };
-        let pool = Pool::new(feature_threads());
+        let mut all =
+            Self { store: scratch_store(env), places: Vec::new(), keys: Vec::new(), cut: 0 };
+        let pool = Pool::new(feature_threads(env));
         for first in (0..texts.count()).step_by(BATCH) {
-            watch(0, texts.count());
+            watch(0, texts.count())?;
             let numbers = Vec::from_iter((first..texts.count()).take(BATCH));
             for tokenized in pool.map(&numbers, |number| {
                 encoder.tokenize(&texts.read(*number).map_err(FeaturesError::disk)?)
@@ -69,12 +72,12 @@ pub(crate) struct EncodedTable {
 
 impl EncodedTable {
     /// With zeros as features, which needs no encoder.
-    pub(crate) fn blank(table: Data, id: &BackboneId) -> Result<Self, FeaturesError> {
+    pub(crate) fn blank(env: &Env, table: Data, id: &BackboneId) -> Result<Self, FeaturesError> {
         let (texts, encoder) =
             table.texts().zip(text_description(id)).ok_or(FeaturesError::NoTexts)?;
         let width = encoder.features() * size_of::<i16>();
-        let features =
-            StoredRows::new(scratch_store(), texts.count(), width).map_err(FeaturesError::disk)?;
+        let features = StoredRows::new(scratch_store(env), texts.count(), width)
+            .map_err(FeaturesError::disk)?;
         Ok(Self { table, encoder: id.clone(), features })
     }
 
@@ -92,14 +95,15 @@ impl EncodedTable {
 }
 
 pub(crate) fn encode_texts(
+    env: &Env,
     table: Data,
     id: &BackboneId,
     help: Option<&Team>,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<EncodedTable, FeaturesError> {
     let texts = table.texts().ok_or(FeaturesError::NoTexts)?;
-    let encoder = TextEncoder::cached(id)?;
-    let records = Records::new(texts, &encoder, watch)?;
+    let encoder = TextEncoder::cached(env, id)?;
+    let records = Records::new(env, texts, &encoder, watch)?;
     let remark = (records.cut > 0).then(|| {
         let limit = thousands(encoder.max_tokens() as u64);
         Remark::Other(format!(
@@ -108,7 +112,7 @@ pub(crate) fn encode_texts(
         ))
     });
     let loaded = Loaded { id, network: &Extractor::Texts(encoder), help };
-    let work = Extraction::new(&records.keys, loaded, &|record| Some(record.to_vec()), watch)?;
+    let work = Extraction::new(env, &records.keys, loaded, &|record| Some(record.to_vec()), watch)?;
     let features = work.complete(|work| records.offer_missing(work))?;
     Ok(EncodedTable { table: table.with_remark(remark), encoder: id.clone(), features })
 }

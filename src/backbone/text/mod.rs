@@ -13,11 +13,12 @@ use super::{
         tokenizer::{self, TOKENIZER, Tokenizer},
     },
     error::FeaturesError,
-    loaded_networks::{check_memory, recent_or_load},
+    loaded_networks::check_memory,
     weights::{OTHER_NETWORK, decode, in_parts, weights_file},
 };
 use crate::{
     data::{BackboneId, Texts},
+    env::Env,
     ff::{Fidelity, TextDescription, TextNetwork, epoch_order},
     spec::{SpecBuilder, english_encoder, multilingual_encoder, text_description},
     system::pool::Pool,
@@ -44,10 +45,10 @@ fn damaged(id: &BackboneId, reason: impl ToString) -> FeaturesError {
 
 impl TextEncoder {
     /// From memory, or else from the user's cache.
-    pub(crate) fn cached(id: &BackboneId) -> Result<Arc<Self>, FeaturesError> {
-        recent_or_load(id.clone(), 1, || {
-            check_memory(id)?;
-            Self::from_file(id, &weights_file(id)?)
+    pub(crate) fn cached(env: &Env, id: &BackboneId) -> Result<Arc<Self>, FeaturesError> {
+        env.loaded().text_encoder.latest_or_load(id.clone(), || {
+            check_memory(env, id)?;
+            Self::from_file(id, &weights_file(env, id)?)
         })
     }
 

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::{Event, EventSink, Stage, StageProgress};
-use crate::system::context::Context;
+use crate::env::{Cancelled, Env};
 pub(crate) use gauge::{Gauge, Prepared, percent_of_steps};
 pub(crate) use job::JobProgress;
 pub(crate) use tracker::Tracker;
@@ -25,29 +25,30 @@ struct State<'a> {
 /// Where stages report, from any thread. A report is also where a job pauses or is cancelled.
 pub(crate) struct Progress<'a> {
     state: Mutex<State<'a>>,
-    context: Context,
+    env: Env,
 }
 
 impl<'a> Progress<'a> {
-    pub(crate) fn new(sink: &'a mut dyn EventSink) -> Self {
-        Self { state: Mutex::new(State { sink, latest: None }), context: Context::current() }
+    pub(crate) fn new(env: &Env, sink: &'a mut dyn EventSink) -> Self {
+        Self { state: Mutex::new(State { sink, latest: None }), env: env.clone() }
     }
 
     pub(crate) fn has_begun(&self) -> bool {
         self.state.lock().latest.is_some()
     }
 
-    pub(crate) fn begin(&self, stage: Stage) {
-        self.report(stage, 0, 0);
+    pub(crate) fn begin(&self, stage: Stage) -> Result<(), Cancelled> {
+        self.report(stage, 0, 0)
     }
 
-    pub(crate) fn report(&self, stage: Stage, done: usize, of: usize) {
-        self.context.pause_or_cancel();
+    pub(crate) fn report(&self, stage: Stage, done: usize, of: usize) -> Result<(), Cancelled> {
+        self.env.check()?;
+
         let mut state = self.state.lock();
         let is_recent =
             |(latest, at): (Stage, Instant)| latest == stage && at.elapsed() < MIN_INTERVAL;
         if done < of && state.latest.is_some_and(is_recent) {
-            return;
+            return Ok(());
         }
         state.latest = Some((stage, Instant::now()));
         state.sink.on_event(&Event::Stage(StageProgress {
@@ -57,12 +58,23 @@ impl<'a> Progress<'a> {
             fraction: None,
             seconds_left: None,
         }));
+        Ok(())
     }
 
     /// Begins a stage, and returns the callback for its counts.
-    pub(crate) fn watch(&self, stage: Stage) -> impl FnMut(usize, usize) {
-        self.begin(stage);
-        move |done, of| self.report(stage, done, of)
+    pub(crate) fn watch(
+        &self,
+        stage: Stage,
+    ) -> Result<impl FnMut(usize, usize) -> Result<(), Cancelled>, Cancelled> {
+        self.begin(stage)?;
+        Ok(move |done, of| self.report(stage, done, of))
+    }
+
+    /// As [`Progress::watch`], for work that cannot end early.
+    #[cfg(feature = "cli")]
+    pub(crate) fn follow(&self, stage: Stage) -> impl FnMut(usize, usize) {
+        _ = self.begin(stage);
+        move |done, of| _ = self.report(stage, done, of)
     }
 
     pub(crate) fn forecast(&self, stage: Stage, seconds: f64) {
@@ -79,9 +91,10 @@ impl Drop for Progress<'_> {
     fn drop(&mut self) {
         let latest = self.state.get_mut().latest.map(|(stage, _)| stage);
         if let Some(stage) =
-            latest.filter(|stage| !stage.is_run() && !self.context.control().is_cancelled())
+            latest.filter(|stage| !stage.is_run() && !self.env.control().is_cancelled())
         {
-            self.report(stage, 1, 1);
+            // A cancellation at this moment is found by the next check.
+            _ = self.report(stage, 1, 1);
         }
     }
 }

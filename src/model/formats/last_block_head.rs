@@ -4,6 +4,7 @@ use ndarray::Array2;
 
 use crate::{
     data::{Data, counted},
+    env::Env,
     ff::{DistillationSet, Network, NetworkSpec, Tensor, augment, epoch_order},
     spec::Spec,
     system::{activity::Working, pool::Pool},
@@ -28,14 +29,14 @@ pub(super) struct LastBlockHead {
 impl LastBlockHead {
     /// The head is fitted to the model's answers if the cache has the run's photos. Otherwise it is the last layer's own head,
     /// if that has the `width` that `transformers` expects.
-    pub(super) fn of(spec: &Spec, network: &Network, width: usize) -> Option<Self> {
+    pub(super) fn of(env: &Env, spec: &Spec, network: &Network, width: usize) -> Option<Self> {
         let own = network.last_layer_classifier()?;
-        let photos = cached_photos(spec).filter(|photos| {
+        let photos = cached_photos(env, spec).filter(|photos| {
             photos.shape().train > 0
                 && photos.shape().values() == spec.network.layers.map(0).values()
         });
         if let Some(photos) = photos
-            && let Some(fitted) = Self::fitted(network, &own, &photos, width)
+            && let Some(fitted) = Self::fitted(env, network, &own, &photos, width)
         {
             return Some(fitted);
         }
@@ -47,9 +48,15 @@ impl LastBlockHead {
     }
 
     /// Fits the head to the model's answers; `None` if the photos cannot be read.
-    fn fitted(network: &Network, own: &[Tensor; 2], photos: &Data, width: usize) -> Option<Self> {
+    fn fitted(
+        env: &Env,
+        network: &Network,
+        own: &[Tensor; 2],
+        photos: &Data,
+        width: usize,
+    ) -> Option<Self> {
         let _working = Working::new();
-        let pool = Pool::new(Pool::default_threads(1));
+        let pool = env.pool();
         let shape = photos.shape();
         let learnt = drawn(shape.train, MAX_FITTED);
         let training = DistillationSet::new(
@@ -95,8 +102,8 @@ impl LastBlockHead {
 }
 
 #[cfg(feature = "net")]
-fn cached_photos(spec: &Spec) -> Option<Data> {
-    crate::cache::Cache::of_user().ok()?.open(&spec.data)
+fn cached_photos(env: &Env, spec: &Spec) -> Option<Data> {
+    crate::cache::Cache::of(env).ok()?.open(&spec.data)
 }
 
 /// A build without the network caches no data sets.

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use super::{last_block_head::LastBlockHead, safetensors::write_safetensors};
 use crate::{
     data::Frame,
+    env::Env,
     ff::{Encoder, Family, Network, Tensor},
     spec::Spec,
 };
@@ -74,6 +75,7 @@ fn read_header(path: &Path) -> Option<Value> {
 
 /// Writes the folder, and returns a note on where the export differs from the model.
 pub(crate) fn write_transformers(
+    env: &Env,
     folder: &Path,
     spec: &Spec,
     network: &Network,
@@ -98,7 +100,7 @@ pub(crate) fn write_transformers(
     }
 
     // `AutoModelForImageClassification` can read only the last block, and would make up a head that it does not find.
-    let head = LastBlockHead::of(spec, network, encoder.classifier_inputs());
+    let head = LastBlockHead::of(env, spec, network, encoder.classifier_inputs());
     let caveat = head.as_ref().map(LastBlockHead::caveat);
     tensors.extend(head.and_then(|head| head.tensors).into_iter().flatten());
     // A command checks this early too, but may have waited for hours since.

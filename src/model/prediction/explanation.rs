@@ -8,6 +8,7 @@ use ndarray::ArrayView1;
 use super::{PredictError, Prediction, image_classifier::Answered};
 use crate::{
     data::{Data, png_file},
+    env::Env,
     model::trained_network::Model,
     system::pool::Pool,
 };
@@ -91,7 +92,7 @@ impl Model {
         if !self.spec.target().is_class() {
             return Err(PredictError::NeedsClasses);
         }
-        let classifier = self.image_classifier()?;
+        let classifier = self.image_classifier(Env::process())?;
         let image = classifier.decode_named(name, file)?;
         let variants = (0..PLACES * PLACES).map(|at| {
             classifier.edited(&image, |pixels, measures| {

@@ -8,6 +8,7 @@ use super::{PredictError, Prediction, image_reader::ImageReader};
 use crate::{
     backbone::{FeaturesError, PieceFormat, jpeg_input, text_record},
     data::{BackboneId, Frame, ImageFlaw, Images, rescaled},
+    env::Env,
     ff::Fidelity,
     model::{
         trained_network::{Model, QuickMember},
@@ -18,6 +19,7 @@ use crate::{
 
 /// It borrows or shares its model.
 pub(super) struct ImageClassifier<M> {
+    env: Env,
     model: M,
     fidelity: Fidelity,
     reader: ImageReader,
@@ -47,12 +49,18 @@ pub(super) struct Answered {
 
 impl<M: Deref<Target = Model> + Sync> ImageClassifier<M> {
     /// Fails if a pretrained network is not in the cache.
-    pub(super) fn new(model: M, fidelity: Fidelity) -> Result<Self, FeaturesError> {
+    pub(super) fn new(env: &Env, model: M, fidelity: Fidelity) -> Result<Self, FeaturesError> {
         let with_reader = |quick: QuickMember| {
-            ImageReader::new(&quick.model().spec).map(|reader| (quick, reader))
+            ImageReader::new(env, &quick.model().spec).map(|reader| (quick, reader))
         };
         let quick = model.quick_member().map(with_reader).transpose()?;
-        Ok(Self { reader: ImageReader::new(&model.spec)?, model, fidelity, quick })
+        Ok(Self {
+            env: env.clone(),
+            reader: ImageReader::new(env, &model.spec)?,
+            model,
+            fidelity,
+            quick,
+        })
     }
 
     pub(super) fn has_detector(&self) -> bool {
@@ -162,12 +170,12 @@ impl<M: Deref<Target = Model> + Sync> ImageClassifier<M> {
         let (own, for_quick): (Vec<_>, Vec<_>) =
             images.into_iter().map(|image| (image.pixels, image.for_quick)).unzip();
         let samples = self.reader.samples(&own, self.fidelity, pool);
-        let own = self.model.own_probabilities(&samples, self.fidelity, pool);
+        let own = self.model.own_probabilities(&self.env, &samples, self.fidelity, pool);
         let Some((quick, reader)) = &self.quick else {
             return Answered { samples, quick_samples: None, probabilities: own };
         };
         let features = reader.samples(&for_quick, self.fidelity, pool);
-        let of_quick = quick.model().probabilities(&features, pool);
+        let of_quick = quick.model().probabilities_in(&self.env, &features, pool);
         Answered {
             samples,
             quick_samples: Some(features),

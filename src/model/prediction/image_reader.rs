@@ -9,6 +9,7 @@ use crate::{
         BackboneId, Background, Frame, ImageFlaw, Images, Tones, photo, photo_pair, picture,
         rescaled,
     },
+    env::Env,
     ff::{Fidelity, Workers as _},
     spec::Spec,
     system::pool::Pool,
@@ -31,9 +32,10 @@ pub(super) struct ImageReader {
 impl ImageReader {
     /// # Errors
     /// If the model's backbone is not in the cache.
-    pub(super) fn new(spec: &Spec) -> Result<Self, FeaturesError> {
-        attach_frozen(spec)?;
-        let load = |id: &BackboneId| Backbone::cached(id).map(|backbone| (id.clone(), backbone));
+    pub(super) fn new(env: &Env, spec: &Spec) -> Result<Self, FeaturesError> {
+        attach_frozen(env, spec)?;
+        let load =
+            |id: &BackboneId| Backbone::cached_in(env, id).map(|backbone| (id.clone(), backbone));
         let detector = OodDetector::in_spec(spec);
         Ok(Self {
             measures: spec.form.measures(),

@@ -29,6 +29,7 @@ use super::trained_network::Model;
 use crate::{
     backbone::FeaturesError,
     data::{Column, DataError, ImageFlaw, Images, MAX_FILE, listed_names},
+    env::Env,
     ff::{Estimate, Fidelity, Inline},
     text::shown_path,
 };
@@ -122,7 +123,7 @@ impl Model {
     /// # Errors
     /// If it has another size, or the model was trained on a table.
     pub fn predict(&self, pixels: &[u8]) -> Result<Prediction, PredictError> {
-        let classifier = self.image_classifier()?;
+        let classifier = self.image_classifier(Env::process())?;
         Ok(classifier.predict_one(classifier.resize(pixels)?))
     }
 
@@ -131,7 +132,7 @@ impl Model {
     /// # Errors
     /// If it is no readable image, or the model was trained on a table.
     pub fn predict_file(&self, path: impl AsRef<Path>) -> Result<Prediction, PredictError> {
-        let classifier = self.image_classifier()?;
+        let classifier = self.image_classifier(Env::process())?;
         let path = path.as_ref();
         let bytes = File::open(path)
             .and_then(read_bounded)
@@ -144,7 +145,7 @@ impl Model {
     /// # Errors
     /// If it is no usable image, or the model was trained on a table.
     pub fn predict_encoded(&self, name: &str, file: &[u8]) -> Result<Prediction, PredictError> {
-        let classifier = self.image_classifier()?;
+        let classifier = self.image_classifier(Env::process())?;
         Ok(classifier.predict_one(classifier.decode_named(name, file)?))
     }
 
@@ -161,23 +162,23 @@ impl Model {
         if self.spec.form.has_texts() {
             return Err(PredictError::NeedsTexts(Column::text_names(inputs)));
         }
-        self.classify(scaled_row(inputs, numbers)?)
+        self.classify(Env::process(), scaled_row(inputs, numbers)?)
     }
 
-    fn image_classifier(&self) -> Result<ImageClassifier<&Self>, PredictError> {
+    fn image_classifier(&self, env: &Env) -> Result<ImageClassifier<&Self>, PredictError> {
         if self.spec.form.table.is_empty() {
-            Ok(ImageClassifier::new(self, Fidelity::Precise)?)
+            Ok(ImageClassifier::new(env, self, Fidelity::Precise)?)
         } else {
             Err(PredictError::NeedsRow)
         }
     }
 
-    fn classify(&self, sample: Vec<u8>) -> Result<Prediction, PredictError> {
+    fn classify(&self, env: &Env, sample: Vec<u8>) -> Result<Prediction, PredictError> {
         let wanted = self.spec.form.measures().into_iter().product();
         if sample.len() != wanted {
             return Err(PredictError::Length { found: sample.len(), wanted });
         }
-        let found = self.probabilities(&Images::new(wanted, sample), &Inline);
+        let found = self.probabilities_in(env, &Images::new(wanted, sample), &Inline);
         Ok(self.prediction(found.row(0).to_vec()))
     }
 

@@ -15,8 +15,9 @@ use super::{
 use crate::{
     cache::answers::VERIFIED_PERCENT,
     data::{DateOrder, Hints, PredictionInput},
+    env::Env,
     model::trained_network::Model,
-    system::{context::Context, pool::Pool},
+    system::pool::Pool,
 };
 
 /// The answers for photos that may wait for their reader.
@@ -81,7 +82,7 @@ impl Predictor {
     pub fn new(model: impl Into<Arc<Model>>) -> Self {
         Self {
             model: model.into(),
-            threads: Pool::default_threads(1),
+            threads: Env::process().threads(),
             is_fast: false,
             is_resumable: false,
             date_order: None,
@@ -124,13 +125,12 @@ impl Predictor {
         if !self.model.spec.form.table.is_empty() {
             return Err(PredictError::NeedsRow);
         }
-        let session = self.session()?;
+        let session = self.session(Env::process())?;
         let paths = Vec::from_iter(paths.into_iter().map(|path| path.as_ref().to_owned()));
         let (sender, answers) = mpsc::sync_channel(MAX_UNREAD);
         let mut channel = Channel { sender, is_closed: false };
-        let context = Context::current();
         let worker = thread::spawn(move || {
-            context.enter(|| session.answer_photos(&PhotoSources::list(&paths), &mut channel));
+            session.answer_photos(&PhotoSources::list(&paths), &mut channel);
         });
         // A panic must not pass for the end of the photos.
         let end =
@@ -159,7 +159,7 @@ impl Predictor {
         if self.model.spec.form.table.is_empty() {
             return Err(PredictError::NeedsImage);
         }
-        let session = self.session()?;
+        let session = self.session(Env::process())?;
         let hints = Hints { date_order: self.date_order, ..self.model.spec.hints() };
         let header = strings(columns);
         let mut rest = Some(rows.into_iter().map(strings).fuse());
@@ -179,9 +179,9 @@ impl Predictor {
         Ok(blocks.flatten())
     }
 
-    fn session(&self) -> Result<Session<'static>, PredictError> {
-        let inference = Inference::new(Arc::clone(&self.model), self.is_fast)?;
-        let mut session = Session::new(inference, Pool::new(self.threads), &|_| ());
+    fn session(&self, env: &Env) -> Result<Session<'static>, PredictError> {
+        let inference = Inference::new(env, Arc::clone(&self.model), self.is_fast)?;
+        let mut session = Session::new(env, inference, Pool::new(self.threads), &|_| ());
         if self.is_resumable {
             // A program has not agreed to trust the helpers of earlier commands.
             session

@@ -6,6 +6,7 @@ use super::{PredictError, Prediction};
 use crate::{
     backbone::{FeaturesError, TextEncoder, is_unreadable, text_record},
     data::{BackboneId, Column, Images, PredictionBlock},
+    env::Env,
     ff::Fidelity,
     model::trained_network::Model,
     spec::MULTILINGUAL_ENCODER,
@@ -31,12 +32,13 @@ impl Model {
         numbers: &[f64],
         texts: &[&str],
     ) -> Result<Prediction, PredictError> {
-        self.answer_texts(numbers, texts).map(|(prediction, _)| prediction)
+        self.answer_texts(Env::process(), numbers, texts).map(|(prediction, _)| prediction)
     }
 
     /// The same, with a note if a text is empty, unreadable or was cut.
     pub(crate) fn answer_texts(
         &self,
+        env: &Env,
         numbers: &[f64],
         texts: &[&str],
     ) -> Result<(Prediction, Option<String>), PredictError> {
@@ -52,37 +54,44 @@ impl Model {
         row.resize(inputs.len(), 0);
         // Table cells are trimmed too.
         let texts = Vec::from_iter(texts.iter().map(|text| text.trim()));
-        let mut found =
-            self.answer_rows(&Images::new(inputs.len(), row), &texts, vec![None], &Pool::new(1))?;
+        let mut found = self.answer_rows(
+            env,
+            &Images::new(inputs.len(), row),
+            &texts,
+            vec![None],
+            &Pool::new(1),
+        )?;
         Ok((self.prediction(found.probabilities.row(0).to_vec()), found.notes.remove(0)))
     }
 
     pub(crate) fn answer_block(
         &self,
+        env: &Env,
         block: &PredictionBlock<'_>,
         pool: &Pool,
     ) -> Result<RowAnswers, FeaturesError> {
         if block.samples().count() == 0 {
             return Ok(RowAnswers::default());
         }
-        self.answer_rows(block.samples(), block.texts(), block.notes().to_vec(), pool)
+        self.answer_rows(env, block.samples(), block.texts(), block.notes().to_vec(), pool)
     }
 
     fn answer_rows(
         &self,
+        env: &Env,
         rows: &Images,
         texts: &[&str],
         mut notes: Vec<Option<String>>,
         pool: &Pool,
     ) -> Result<RowAnswers, FeaturesError> {
         let Some(id) = self.spec.form.text_encoder() else {
-            return Ok(RowAnswers { probabilities: self.probabilities(rows, pool), notes });
+            return Ok(RowAnswers { probabilities: self.probabilities_in(env, rows, pool), notes });
         };
-        let encoder = TextEncoder::cached(id)?;
+        let encoder = TextEncoder::cached(env, id)?;
         let inputs = self.text_inputs(&encoder, rows, texts, &mut notes, pool)?;
         let inputs = Vec::from_iter(inputs.iter().map(Vec::as_slice));
         Ok(RowAnswers {
-            probabilities: self.text_probabilities(&encoder, &inputs, Fidelity::Precise, pool),
+            probabilities: self.text_probabilities(env, &encoder, &inputs, Fidelity::Precise, pool),
             notes,
         })
     }
@@ -126,6 +135,7 @@ impl Model {
     /// For at least one such input. They may come from a peer, so a missing part counts as empty.
     pub(super) fn text_probabilities(
         &self,
+        env: &Env,
         encoder: &TextEncoder,
         inputs: &[&[u8]],
         fidelity: Fidelity,
@@ -147,7 +157,7 @@ impl Model {
         for (row, features) in rows.iter().zip(features.chunks(features.len() / rows.len())) {
             Column::push_with_features(table, row, features, &mut samples);
         }
-        self.probabilities(&Images::new(table.len(), samples), pool)
+        self.probabilities_in(env, &Images::new(table.len(), samples), pool)
     }
 }
 

@@ -7,6 +7,7 @@ use ndarray::Array2;
 
 use crate::{
     data::{Column, Data, Images, Label, Task},
+    env::Env,
     ff::{Answers, epoch_order},
     model::{Model, WrongAnswer, labels::values_in},
     system::pool::Pool,
@@ -27,7 +28,7 @@ const LINE: usize = 20;
 const LETTER: usize = 8;
 
 /// The accuracy, or the main metric, that is lost when each column is shuffled; `None` for images and very wide tables.
-pub(crate) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<String> {
+pub(crate) fn importance(env: &Env, model: &Model, data: &Data, pool: &Pool) -> Option<String> {
     let inputs = data.table();
 
     let columns: Vec<&str> = Column::by_source(inputs).map(Column::source).collect();
@@ -57,7 +58,7 @@ pub(crate) fn importance(model: &Model, data: &Data, pool: &Pool) -> Option<Stri
             rows.row(row)[input]
         });
         let samples = Images::new(inputs.len(), bytes.collect());
-        let outputs = model.probabilities(&samples, pool);
+        let outputs = model.probabilities_in(env, &samples, pool);
         if let Some(found) = model.spec.target().metrics(&outputs, &values) {
             return found.metrics.values().next().map_or(0.0, |main| 100.0 * main);
         }

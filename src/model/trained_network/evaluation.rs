@@ -6,6 +6,7 @@ use super::Model;
 use crate::{
     backbone::{FeaturesError, attach_frozen},
     data::{Background, Data, Images, Label, gather},
+    env::Env,
     ff::{Answers, Evaluation, Metrics, Workers},
     model::{
         judgement::Judgement,
@@ -41,7 +42,10 @@ impl Model {
         let original = self.original_split(data);
         let data = original.as_ref().unwrap_or(data);
         let labels = Vec::from_iter(labels_in(&self.spec, data)?.into_iter().map(Some));
-        Ok(self.results(data, &labels, workers, &mut |_, _| ())?.evaluation().clone())
+        Ok(self
+            .results(Env::process(), data, &labels, workers, &mut |_, _| ())?
+            .evaluation()
+            .clone())
     }
 
     /// As [`Model::evaluate`], with the confusion matrix. `progress` receives the samples done and
@@ -63,12 +67,13 @@ impl Model {
             });
         }
         let labels = Vec::from_iter(labels_in(&self.spec, data)?.into_iter().map(Some));
-        Ok(self.results(data, &labels, workers, progress)?.into_judgement())
+        Ok(self.results(Env::process(), data, &labels, workers, progress)?.into_judgement())
     }
 
     /// Leaves out the test samples without a label.
     pub(crate) fn results(
         &self,
+        env: &Env,
         data: &Data,
         labels: &[Option<Label>],
         workers: &dyn Workers,
@@ -78,7 +83,7 @@ impl Model {
         let all: Vec<u32> =
             (0..labels.len() as u32).filter(|at| labels[*at as usize].is_some()).collect();
         let labels: Vec<Label> = labels.iter().map(|label| label.unwrap_or(0)).collect();
-        self.answer_tests(data, &all, workers, progress, |samples, answers, quick| {
+        self.answer_tests(env, data, &all, workers, progress, |samples, answers, quick| {
             if let Some((of_quick, percent)) = quick {
                 mix_into(answers, &self.spec.network, &of_quick, percent);
             }
@@ -94,11 +99,14 @@ impl Model {
     /// If the model predicts a class, or the samples are not like those that it was trained on.
     pub fn metrics(&self, data: &Data, workers: &dyn Workers) -> Result<Metrics, MismatchError> {
         let original = self.original_split(data);
-        Ok(self.measure(original.as_ref().unwrap_or(data), workers, &mut |_, _| ())?.metrics)
+        Ok(self
+            .measure(Env::process(), original.as_ref().unwrap_or(data), workers, &mut |_, _| ())?
+            .metrics)
     }
 
     pub(crate) fn measure(
         &self,
+        env: &Env,
         data: &Data,
         workers: &dyn Workers,
         progress: &mut dyn FnMut(usize, usize),
@@ -110,7 +118,7 @@ impl Model {
         let values = values_in(&self.spec, data, count)?;
         let mut outputs = OutputRows::new(&self.spec);
         let all = Vec::from_iter(0..count as u32);
-        self.answer_tests(data, &all, workers, progress, |_, answers, quick| {
+        self.answer_tests(env, data, &all, workers, progress, |_, answers, quick| {
             outputs.add(answers, quick);
         })?;
         outputs.measure(values)
@@ -119,6 +127,7 @@ impl Model {
     /// `done` gets blocks of these test samples, the network's answers, and the outputs and the percentage of any quick member.
     fn answer_tests(
         &self,
+        env: &Env,
         data: &Data,
         all: &[u32],
         workers: &dyn Workers,
@@ -126,7 +135,7 @@ impl Model {
         mut done: impl FnMut(&[u32], &mut Answers, Option<(Array2<f32>, u8)>),
     ) -> Result<(), MismatchError> {
         let lacking = |error: FeaturesError| MismatchError::Weights(error.to_string());
-        attach_frozen(&self.spec).map_err(lacking)?;
+        attach_frozen(env, &self.spec).map_err(lacking)?;
         let threads = workers.count();
         let background = Some(self.spec.background())
             .filter(|background| *background != Background::Varied && data.id() != self.spec.data);
@@ -137,10 +146,13 @@ impl Model {
         // Each member is a part of the work.
         let before = if self.is_ensemble() { all.len() } else { 0 };
         let total = before + all.len();
-        let mut watch = |done, of: usize| progress(done * before / of.max(1), total);
+        let mut watch = |done, of: usize| {
+            progress(done * before / of.max(1), total);
+            Ok(())
+        };
         let quick = match self.quick_member() {
             Some(quick) => Some((
-                quick.answer_test_photos(&self.spec, data, &mut watch).map_err(lacking)?,
+                quick.answer_test_photos(env, &self.spec, data, &mut watch).map_err(lacking)?,
                 quick.percent(),
             )),
             None => None,

@@ -9,7 +9,8 @@ use ndarray::Array2;
 use super::Model;
 use crate::{
     backbone::{Backbone, FeaturesError, extract_test},
-    data::{BackboneId, Data, Frame, Images, Watch, rescaled},
+    data::{BackboneId, Data, Frame, Images, TryWatch, rescaled},
+    env::Env,
     ff::{Fidelity, Inline, Member, Network, Tensor, TensorView, Workers},
     model::{
         scoring::blocks,
@@ -47,24 +48,26 @@ impl QuickMember {
     /// For the test photos of a set that was read for the tuned member.
     pub(super) fn answer_test_photos(
         &self,
+        env: &Env,
         tuned: &Spec,
         photos: &Data,
-        watch: &mut Watch<'_>,
+        watch: &mut TryWatch<'_>,
     ) -> Result<RecordedProbabilities, FeaturesError> {
         // The set of a run has only small photos, but the run has recorded these answers.
         if photos.unresized().is_none()
             && photos.has_id(&tuned.data)
-            && let Some(recorded) = recorded_for_test(tuned)
+            && let Some(recorded) = recorded_for_test(env, tuned)
         {
             return Ok(recorded);
         }
-        let features = extract_test(photos.unresized().unwrap_or(photos), &self.backbone, watch)?;
+        let features =
+            extract_test(env, photos.unresized().unwrap_or(photos), &self.backbone, watch)?;
         let network = &self.model.spec.network;
         let count = photos.test_split().count();
         let mut all = RecordedProbabilities::new(count, network.classes);
         for block in blocks(network, count) {
             let rows = features.read(block.iter().map(|at| *at as usize));
-            all.extend(&self.model.probabilities(&rows, &Inline));
+            all.extend(&self.model.probabilities_in(env, &rows, &Inline));
         }
         Ok(all)
     }
@@ -72,16 +75,17 @@ impl QuickMember {
     /// For square photos of another `side` than its own.
     pub(super) fn answer_resized(
         &self,
+        env: &Env,
         photos: &Images,
         side: usize,
     ) -> Result<Array2<f32>, FeaturesError> {
         let id = &self.backbone;
-        let backbone = Backbone::cached(id)?;
+        let backbone = Backbone::cached_in(env, id)?;
         let features = photos.rows().flat_map(|photo| {
             backbone.features(id, &[&rescaled(photo, Frame::whole(side), id.frame())])
         });
         let features = Images::new(self.model.spec.form.width, features.collect());
-        Ok(self.model.probabilities(&features, &Inline))
+        Ok(self.model.probabilities_in(env, &features, &Inline))
     }
 }
 
@@ -174,13 +178,14 @@ impl Model {
     /// Test samples x classes.
     pub(crate) fn test_probabilities(
         &self,
+        env: &Env,
         data: &Data,
         workers: &dyn Workers,
     ) -> Result<Array2<f32>, FeaturesError> {
         let (samples, _) = data.test(1);
-        let own = self.own_probabilities(samples, Fidelity::Precise, workers);
+        let own = self.own_probabilities(env, samples, Fidelity::Precise, workers);
         let Some(quick) = self.quick_member() else { return Ok(own) };
-        let recorded = quick.answer_test_photos(&self.spec, data, &mut |_, _| ())?;
+        let recorded = quick.answer_test_photos(env, &self.spec, data, &mut |_, _| Ok(()))?;
         Ok(weighted_mean(own, &recorded.rows(&Vec::from_iter(0..data.shape().test)), quick.percent))
     }
 

@@ -37,6 +37,7 @@ use super::{
 use crate::{
     backbone::{Extractor, attach_frozen},
     data::{Background, Column, Frame, Images, gather, lfs_pointer},
+    env::Env,
     ff::{
         Fidelity, Layers, LinearProbe, Network, NetworkSpec, ShardState, Workers, answer,
         model_hash,
@@ -107,6 +108,7 @@ impl Model {
     /// # Errors
     /// If a shard is missing or does not match the spec.
     pub(crate) fn assemble(
+        env: &Env,
         spec: &Spec,
         step: u64,
         provenance: Vec<Span>,
@@ -119,7 +121,7 @@ impl Model {
             shards.extend(stored.layer(layer)?.into_owned());
         }
         let network = Network::from_shards(spec.network.clone(), shards)?;
-        Self { spec: spec.clone(), network, provenance, step }.into_result(which)
+        Self { spec: spec.clone(), network, provenance, step }.into_result(env, which)
     }
 
     pub(crate) fn to_file(&self) -> std::io::Result<Vec<u8>> {
@@ -148,9 +150,18 @@ impl Model {
     /// The quick member of an ensemble gets these images resized. [`Model::predict_file`] gives it all their detail.
     #[must_use]
     pub fn probabilities(&self, images: &Images, workers: &dyn Workers) -> Array2<f32> {
-        let own = self.own_probabilities(images, Fidelity::Precise, workers);
+        self.probabilities_in(Env::process(), images, workers)
+    }
+
+    pub(crate) fn probabilities_in(
+        &self,
+        env: &Env,
+        images: &Images,
+        workers: &dyn Workers,
+    ) -> Array2<f32> {
+        let own = self.own_probabilities(env, images, Fidelity::Precise, workers);
         let Some(quick) = self.quick_member() else { return own };
-        match quick.answer_resized(images, self.spec.form.height) {
+        match quick.answer_resized(env, images, self.spec.form.height) {
             Ok(found) => weighted_mean(own, &found, quick.percent()),
             Err(_) => own * f32::NAN,
         }
@@ -159,11 +170,12 @@ impl Model {
     /// The same without any quick member.
     pub(super) fn own_probabilities(
         &self,
+        env: &Env,
         images: &Images,
         fidelity: Fidelity,
         workers: &dyn Workers,
     ) -> Array2<f32> {
-        drop(attach_frozen(&self.spec));
+        drop(attach_frozen(env, &self.spec));
         let by_goodness = self.spec.classifier == Classifier::Goodness;
         let mut layers = InferenceLayers::new(&self.spec, &self.network, fidelity);
         let mut all = Array2::zeros((0, self.spec.network.classes));
@@ -183,7 +195,11 @@ impl Model {
     /// # Errors
     /// If the file cannot be written.
     pub fn save(&self, path: &Path) -> Result<(), ModelError> {
-        self.write(path, FileKind::of(path))
+        self.save_in(Env::process(), path)
+    }
+
+    pub(crate) fn save_in(&self, env: &Env, path: &Path) -> Result<(), ModelError> {
+        self.write(env, path, FileKind::of(path))
     }
 
     /// As [`Model::save`], in this form.
@@ -191,24 +207,25 @@ impl Model {
     /// # Errors
     /// If the file cannot be written.
     pub fn save_as(&self, path: &Path, format: Format) -> Result<(), ModelError> {
-        self.write(path, format.into())
+        self.write(Env::process(), path, format.into())
     }
 
-    pub(crate) fn write(&self, path: &Path, format: FileKind) -> Result<(), ModelError> {
-        self.write_ordered(path, format, &[]).map(drop)
+    pub(crate) fn write(&self, env: &Env, path: &Path, format: FileKind) -> Result<(), ModelError> {
+        self.write_ordered(env, path, format, &[]).map(drop)
     }
 
     /// A web page lists and colours the classes in the order of these names. Returns a note if the file
     /// can answer differently from the model.
     pub(crate) fn write_ordered(
         &self,
+        env: &Env,
         path: &Path,
         format: FileKind,
         order: &[String],
     ) -> Result<Option<String>, ModelError> {
         let io = |source| ModelError::Io { path: path.display().to_string(), source };
         if format == FileKind::Transformers && self.is_ensemble() {
-            let alone = self.tuned_member().write_ordered(path, format, order)?;
+            let alone = self.tuned_member().write_ordered(env, path, format, order)?;
             let notes = [ONLY_TUNED.to_owned()].into_iter().chain(alone);
             return Ok(Some(Vec::from_iter(notes).join("; ")));
         }
@@ -217,15 +234,17 @@ impl Model {
         let network = &self.network;
         let mut metadata = self.metadata(&self.hash().to_string());
         if format.is_complete() {
-            attach_frozen(&self.spec)?;
+            attach_frozen(env, &self.spec)?;
         }
         if format == FileKind::Transformers {
-            return write_transformers(path, &self.spec, network, &metadata).map_err(io);
+            return write_transformers(env, path, &self.spec, network, &metadata).map_err(io);
         }
         let form = &quick.as_ref().map_or(self, QuickMember::model).spec.form;
         let extractor = form.backbone().or(form.text_encoder());
-        let extractor =
-            extractor.filter(|_| format.is_complete()).map(Extractor::cached).transpose()?;
+        let extractor = extractor
+            .filter(|_| format.is_complete())
+            .map(|id| Extractor::cached(env, id))
+            .transpose()?;
         if let Some(Extractor::Texts(encoder)) = &extractor {
             metadata.insert("ffp2p.tokenizer".to_owned(), encoder.exported_tokenizer()?);
         }
@@ -251,9 +270,9 @@ impl Model {
 
     /// Writes a model that has no other place into the current folder. Its hash is in the name, so that no other
     /// model is replaced.
-    pub(crate) fn rescue(&self) -> Option<PathBuf> {
+    pub(crate) fn rescue(&self, env: &Env) -> Option<PathBuf> {
         let path = PathBuf::from(format!("ffp2p-{}.safetensors", self.hash().short()));
-        if let Err(error) = self.save(&path) {
+        if let Err(error) = self.save_in(env, &path) {
             tracing::warn!(%error, "the model is not saved");
             return None;
         }
@@ -336,7 +355,7 @@ impl Model {
         }
         let bytes = fs::read(path).map_err(io)?;
         // Without them a tuned model can still be inspected and copied.
-        Self::read(path, &bytes).inspect(|model| drop(attach_frozen(&model.spec)))
+        Self::read(path, &bytes).inspect(|model| drop(attach_frozen(Env::process(), &model.spec)))
     }
 
     /// Reads the bytes of such a file, which is called `path` in errors.

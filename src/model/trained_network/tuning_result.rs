@@ -8,6 +8,7 @@ use serde_json::json;
 use super::Model;
 use crate::{
     data::{Data, label},
+    env::Env,
     ff::{Answers, Inline},
     model::{
         error::ModelError,
@@ -28,15 +29,15 @@ use crate::{
 
 impl Model {
     /// Only a tuning with a baseline has more than this model.
-    pub(crate) fn into_result(mut self, which: Which) -> Result<Self, ModelError> {
+    pub(crate) fn into_result(mut self, env: &Env, which: Which) -> Result<Self, ModelError> {
         let quick_percent = match which {
             _ if self.spec.baseline().is_none() => 0,
-            Which::Best => self.comparison().map_or(100, Comparison::quick_percent),
+            Which::Best => self.comparison(env).map_or(100, Comparison::quick_percent),
             Which::Quick => 100,
             Which::Tuned => 0,
         };
         if quick_percent == 100 {
-            return Self::baseline_of(&self.spec);
+            return Self::baseline_of(env, &self.spec);
         }
         // The spec was fixed before the temperature was known, so that goes into the weights.
         if let Some((_, fit)) =
@@ -46,9 +47,9 @@ impl Model {
         }
         if let Some(top) = self.network.shards().last().filter(|_| !self.spec.held_out().is_empty())
         {
-            self.spec.set_target(result_target(&self.spec, top, quick_percent));
+            self.spec.set_target(result_target(env, &self.spec, top, quick_percent));
         }
-        if let Some(findings) = late_findings(&self.spec) {
+        if let Some(findings) = late_findings(env, &self.spec) {
             self.spec.edit(|extensions| extensions.ood_detector = findings.ood_detector);
             if self.spec.is_too_long() {
                 self.spec.edit(|extensions| extensions.ood_detector = None);
@@ -57,25 +58,26 @@ impl Model {
         if quick_percent == 0 {
             return Ok(self);
         }
-        let quick = Self::baseline_of(&self.spec)?;
+        let quick = Self::baseline_of(env, &self.spec)?;
         self.with_quick_member(quick, quick_percent).ok_or(ModelError::NoQuickModel)
     }
 
-    pub(crate) fn comparison(&self) -> Option<Comparison> {
-        Comparison::of(&self.spec, self.network.shards().last()?)
+    pub(crate) fn comparison(&self, env: &Env) -> Option<Comparison> {
+        Comparison::of(env, &self.spec, self.network.shards().last()?)
     }
 
     /// The quick model of a tuning, from the cache.
-    pub(crate) fn baseline_of(spec: &Spec) -> Result<Self, ModelError> {
+    pub(crate) fn baseline_of(env: &Env, spec: &Spec) -> Result<Self, ModelError> {
         Self::read(
             Path::new("the run's quick model"),
-            &baseline_file(spec).ok_or(ModelError::NoQuickModel)?,
+            &baseline_file(env, spec).ok_or(ModelError::NoQuickModel)?,
         )
     }
 
     /// Its file, with its answers for the test samples of its data. The member of an ensemble has a `validation` too.
     pub(crate) fn to_baseline_file(
         &self,
+        env: &Env,
         data: &Data,
         findings: Option<&LateFindings>,
         validation: Option<&RecordedProbabilities>,
@@ -84,8 +86,11 @@ impl Model {
         let mut answers = Vec::new();
         let mut recorded = RecordedProbabilities::new(test.count(), self.spec.network.classes);
         for block in blocks(&self.spec.network, test.count()) {
-            let found =
-                self.probabilities(&test.read(block.iter().map(|at| *at as usize)), &Inline);
+            let found = self.probabilities_in(
+                env,
+                &test.read(block.iter().map(|at| *at as usize)),
+                &Inline,
+            );
             answers.extend(Answers::classes(&found));
             recorded.extend(&found);
         }

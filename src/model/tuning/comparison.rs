@@ -13,6 +13,7 @@ use super::{
 };
 use crate::{
     data::{Label, counted, label},
+    env::Env,
     events::{Note, Topic},
     ff::{Answers, Fit, HeldOut, ShardState},
     spec::Spec,
@@ -57,11 +58,11 @@ pub(in crate::model) fn tuned_trial(spec: &Spec, top: &ShardState) -> Option<(He
 
 impl Comparison {
     /// Compares the models; `None` unless both models have answered all held-out photos.
-    pub(crate) fn of(spec: &Spec, top: &ShardState) -> Option<Self> {
+    pub(crate) fn of(env: &Env, spec: &Spec, top: &ShardState) -> Option<Self> {
         let baseline = spec.baseline()?;
         let photos = baseline.labels.len();
         if !spec.target().is_class() {
-            let tuned_percent = validated::tuned_percent(spec, top)?;
+            let tuned_percent = validated::tuned_percent(env, spec, top)?;
             return Some(Self {
                 photos,
                 correct: None,
@@ -72,9 +73,9 @@ impl Comparison {
         }
 
         let (tuned, fit) = tuned_trial(spec, top)?;
-        let quick = quick_trial(spec)?;
+        let quick = quick_trial(env, spec)?;
         let tuned_percent = if baseline.is_averaged {
-            weigh_tuned(spec, &tuned.calibrated(fit.hundredths))?
+            weigh_tuned(env, spec, &tuned.calibrated(fit.hundredths))?
         } else if tuned_wins(&quick, &tuned, fit, &photo_weights(spec, &baseline.labels)) {
             100
         } else {
@@ -109,9 +110,9 @@ impl Comparison {
 }
 
 /// The tuned model's percentage of the mean, given its probabilities for the held-out photos.
-fn weigh_tuned(spec: &Spec, tuned: &Array2<f64>) -> Option<u8> {
+fn weigh_tuned(env: &Env, spec: &Spec, tuned: &Array2<f64>) -> Option<u8> {
     let labels = &spec.baseline()?.labels;
-    let quick = recorded_for_validation(spec)?.rows(&Vec::from_iter(0..labels.len() as u32));
+    let quick = recorded_for_validation(env, spec)?.rows(&Vec::from_iter(0..labels.len() as u32));
     let weights = photo_weights(spec, labels);
     let mean_weight = weights.iter().sum::<f64>() / weights.len() as f64;
     let evidence = labels.iter().enumerate().map(|(photo, label)| Evidence {

@@ -11,6 +11,7 @@ use crate::{
     backbone::blob_of,
     cache::models::{self, keep_in_memory, kept_model},
     data::{Label, label},
+    env::Env,
     ff::{Network, Target, model_hash},
     model::formats::from_safetensors,
     spec::Spec,
@@ -74,13 +75,13 @@ fn is_well_formed(spec: &Spec, file: &[u8]) -> bool {
 }
 
 /// Makes a file from a peer or a store the run's quick model, for this process. Returns false if it cannot be that.
-pub(crate) fn adopt_baseline(spec: &Spec, file: Bytes) -> bool {
+pub(crate) fn adopt_baseline(env: &Env, spec: &Spec, file: Bytes) -> bool {
     let Some(baseline) = spec.baseline() else { return false };
     let named = blob_of(&baseline.file).hash;
     if baseline.is_late && is_well_formed(spec, &file) {
-        models::keep_for_process(spec.run_id(), file);
+        models::keep_for_process(env, spec.run_id(), file);
     } else if !baseline.is_late && Hash::of(&file) == named {
-        keep_in_memory(named, file);
+        keep_in_memory(env, named, file);
     } else {
         return false;
     }
@@ -88,17 +89,17 @@ pub(crate) fn adopt_baseline(spec: &Spec, file: Bytes) -> bool {
 }
 
 /// The late quick model of a run, if this machine has fitted it. It replaces any other.
-pub(crate) fn computed_baseline(spec: &Spec) -> Option<Bytes> {
-    models::computed(spec.run_id()).filter(|file| adopt_baseline(spec, file.clone()))
+pub(crate) fn computed_baseline(env: &Env, spec: &Spec) -> Option<Bytes> {
+    models::computed(env, spec.run_id()).filter(|file| adopt_baseline(env, spec, file.clone()))
 }
 
 /// The file of a run's quick model, if the cache has it.
-pub(crate) fn baseline_file(spec: &Spec) -> Option<Bytes> {
+pub(crate) fn baseline_file(env: &Env, spec: &Spec) -> Option<Bytes> {
     let baseline = spec.baseline()?;
     if baseline.is_late {
-        models::of_process(spec.run_id()).or_else(|| computed_baseline(spec))
+        models::of_process(env, spec.run_id()).or_else(|| computed_baseline(env, spec))
     } else {
-        kept_model(blob_of(&baseline.file))
+        kept_model(env, blob_of(&baseline.file))
     }
 }
 
@@ -109,8 +110,8 @@ pub(crate) fn baseline_names(spec: &Spec) -> impl Iterator<Item = Hash> + use<> 
 }
 
 /// The quick model's answers for the run's test photos.
-pub(crate) fn baseline_answers(spec: &Spec) -> Option<Vec<Label>> {
-    answers_in(spec, &baseline_file(spec)?)
+pub(crate) fn baseline_answers(env: &Env, spec: &Spec) -> Option<Vec<Label>> {
+    answers_in(spec, &baseline_file(env, spec)?)
 }
 
 fn answers_in(spec: &Spec, file: &[u8]) -> Option<Vec<Label>> {
@@ -118,8 +119,8 @@ fn answers_in(spec: &Spec, file: &[u8]) -> Option<Vec<Label>> {
     Some(label::from_bytes(&bytes, spec.network.classes))
 }
 
-pub(in crate::model) fn recorded_for_test(spec: &Spec) -> Option<RecordedProbabilities> {
-    test_in(spec, &baseline_file(spec)?)
+pub(in crate::model) fn recorded_for_test(env: &Env, spec: &Spec) -> Option<RecordedProbabilities> {
+    test_in(spec, &baseline_file(env, spec)?)
 }
 
 fn test_in(spec: &Spec, file: &[u8]) -> Option<RecordedProbabilities> {
@@ -128,14 +129,14 @@ fn test_in(spec: &Spec, file: &[u8]) -> Option<RecordedProbabilities> {
 }
 
 /// The quick model's target, with its calibration.
-pub(in crate::model) fn quick_target(spec: &Spec) -> Option<Target> {
-    let target = spec_in(&baseline_file(spec)?)?.target().clone();
+pub(in crate::model) fn quick_target(env: &Env, spec: &Spec) -> Option<Target> {
+    let target = spec_in(&baseline_file(env, spec)?)?.target().clone();
     (target.uncalibrated() == spec.target().uncalibrated()).then_some(target)
 }
 
 /// The probabilities for the held-out photos, by a quick model that was trained without them.
-pub(super) fn recorded_for_validation(spec: &Spec) -> Option<RecordedProbabilities> {
-    validation_in(spec, &baseline_file(spec)?)
+pub(super) fn recorded_for_validation(env: &Env, spec: &Spec) -> Option<RecordedProbabilities> {
+    validation_in(spec, &baseline_file(env, spec)?)
 }
 
 fn validation_in(spec: &Spec, file: &[u8]) -> Option<RecordedProbabilities> {
@@ -143,15 +144,15 @@ fn validation_in(spec: &Spec, file: &[u8]) -> Option<RecordedProbabilities> {
     RecordedProbabilities::from_text(&entry(file, VALIDATION_PROBABILITIES)?, photos, &spec.network)
 }
 
-pub(in crate::model) fn late_findings(spec: &Spec) -> Option<LateFindings> {
+pub(in crate::model) fn late_findings(env: &Env, spec: &Spec) -> Option<LateFindings> {
     spec.late_fit_inputs()?;
-    findings_in(&baseline_file(spec)?)
+    findings_in(&baseline_file(env, spec)?)
 }
 
-pub(super) fn quick_trial(spec: &Spec) -> Option<QuickTrial> {
+pub(super) fn quick_trial(env: &Env, spec: &Spec) -> Option<QuickTrial> {
     let baseline = spec.baseline()?;
     Some(if baseline.is_late {
-        late_findings(spec)?.trial
+        late_findings(env, spec)?.trial
     } else {
         QuickTrial {
             errors: baseline.errors.clone(),

@@ -10,6 +10,7 @@ use super::{
     weight::{least_squares_percent, weighted_mean},
 };
 use crate::{
+    env::Env,
     ff::{ShardState, Target, Validation},
     spec::Spec,
 };
@@ -33,23 +34,32 @@ impl Calibrated {
     }
 }
 
-fn quick_outputs(spec: &Spec) -> Option<Array2<f32>> {
-    Some(recorded_for_validation(spec)?.rows(&Vec::from_iter(0..spec.held_out().len() as u32)))
+fn quick_outputs(env: &Env, spec: &Spec) -> Option<Array2<f32>> {
+    Some(recorded_for_validation(env, spec)?.rows(&Vec::from_iter(0..spec.held_out().len() as u32)))
 }
 
-pub(super) fn tuned_percent(spec: &Spec, top: &ShardState) -> Option<u8> {
+pub(super) fn tuned_percent(env: &Env, spec: &Spec, top: &ShardState) -> Option<u8> {
     let tuned = Calibrated::new(spec, top)?;
-    Some(least_squares_percent(&quick_outputs(spec)?, &tuned.outputs(), tuned.held_out.truth()))
+    Some(least_squares_percent(
+        &quick_outputs(env, spec)?,
+        &tuned.outputs(),
+        tuned.held_out.truth(),
+    ))
 }
 
 /// The target of a result in which the quick model counts this much.
-pub(in crate::model) fn result_target(spec: &Spec, top: &ShardState, quick_percent: u8) -> Target {
-    let quick = quick_target(spec);
+pub(in crate::model) fn result_target(
+    env: &Env,
+    spec: &Spec,
+    top: &ShardState,
+    quick_percent: u8,
+) -> Target {
+    let quick = quick_target(env, spec);
     let found = match quick_percent {
         0 => Calibrated::new(spec, top).map(|own| own.target),
         100 => quick.clone(),
         _ => Calibrated::new(spec, top).and_then(|own| {
-            let mean = weighted_mean(own.outputs(), &quick_outputs(spec)?, quick_percent);
+            let mean = weighted_mean(own.outputs(), &quick_outputs(env, spec)?, quick_percent);
             Some(own.target.with_decision(&mean, own.held_out.truth()))
         }),
     };

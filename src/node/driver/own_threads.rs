@@ -1,4 +1,4 @@
-//! The node of a program's job. It has threads of its own, so it blocks no task of the program, and keeps its context.
+//! The node of a program's job. It has threads of its own, so it blocks no task of the program.
 
 use std::{future::pending, panic::resume_unwind, sync::Arc, thread};
 
@@ -10,6 +10,7 @@ use tokio::{
 
 use super::Node;
 use crate::{
+    env::Env,
     node::{
         error::NodeError,
         joining::{
@@ -18,10 +19,7 @@ use crate::{
         },
         types::Control,
     },
-    system::{
-        context::Context,
-        control::{CONTROL_POLL, JobControl},
-    },
+    system::control::{CONTROL_POLL, JobControl},
 };
 
 /// As large as a main thread's stack, because the commands do the same work there.
@@ -33,7 +31,7 @@ const MAX_CLOSING_POLLS: usize = 20;
 /// Dropping it cancels the job.
 #[derive(Debug)]
 pub(super) struct OwnThreads {
-    context: Context,
+    control: JobControl,
     runtime: Arc<JobRuntime>,
 }
 
@@ -42,12 +40,11 @@ impl OwnThreads {
         &self,
         work: impl FnOnce(&Handle) -> T + Send + 'static,
     ) -> Result<T, NodeError> {
-        let context = self.context.clone();
         let runtime = Arc::clone(&self.runtime);
         let (running, ended) = oneshot::channel::<()>();
         let work = move || {
             let _running = running;
-            context.enter(|| work(runtime.handle()))
+            work(runtime.handle())
         };
         let thread = thread::Builder::new()
             .stack_size(STACK_BYTES)
@@ -61,21 +58,27 @@ impl OwnThreads {
 
 impl Drop for OwnThreads {
     fn drop(&mut self) {
-        self.context.control().cancel();
+        self.control.cancel();
     }
 }
 
 impl Node {
     /// The node that `launch` makes, which may block.
-    pub(crate) async fn on_own_threads(
-        context: Context,
-        launch: impl Future<Output = Result<Self, JoinError>> + Send + 'static,
-    ) -> Result<Self, JoinError> {
-        let threads = OwnThreads { runtime: Arc::new(context.enter(JobRuntime::new)?), context };
-        let launch = Box::pin(launch);
-        let work = |runtime: &Handle| {
-            let launched =
-                Context::current().cancellable(|| runtime.block_on(run_until_cancelled(launch))?);
+    pub(crate) async fn on_own_threads<F>(
+        env: Env,
+        launch: impl FnOnce(Env) -> F,
+    ) -> Result<Self, JoinError>
+    where
+        F: Future<Output = Result<Self, JoinError>> + Send + 'static,
+    {
+        let control = env.control().clone();
+        let threads = OwnThreads { runtime: Arc::new(JobRuntime::new()?), control };
+        let env = env.interruptible();
+        let launch = Box::pin(launch(env.clone()));
+
+        let work = move |runtime: &Handle| {
+            env.check()?;
+            let launched = runtime.block_on(run_until_cancelled(&env, launch));
             launched.map_err(JoinError::from).flatten().inspect_err(|_| wait_for_tasks(runtime))
         };
         let node = threads.run(work).await??;
@@ -95,7 +98,7 @@ impl Node {
             result(&mut node)
         };
         let Some(threads) = threads else { return work(controls).await };
-        let job = threads.context.control().clone();
+        let job = threads.control.clone();
         let (sender, merged) = mpsc::channel(1);
         threads.runtime.handle().spawn(merge_controls(job, controls, sender));
         // If the caller drops this future, the node is dropped too, without handing its work over.

@@ -12,6 +12,7 @@ use tokio::{
 
 use super::{Node, REPLICA_ONLY};
 use crate::{
+    env::Env,
     events::EventSink,
     ff::{NetworkSpec, encoded_len},
     model::shares_last_score,
@@ -20,7 +21,7 @@ use crate::{
         completion::Completion,
         description::{about_absent_data, about_data, as_demonstration, run_info},
         error::NodeError,
-        joining::network::endpoint::{is_restricted, requests, start_node},
+        joining::network::endpoint::{is_restricted, start_node},
         peers::{
             bundles::Bundles, capacity::Capacity, job_share::JobShare, joiners::Joiners,
             other_runs::OtherRuns, seating::Seating,
@@ -71,26 +72,28 @@ impl Node {
         // The request carries the allow list to the machines that help.
         if let Some(allowed) = &network.allowed {
             let id = run_info(&run.spec, &network, None, None).id;
-            requests().ask(id, &network.machine, now_ms(), Some(allowed));
+            Env::process().requests().ask(id, &network.machine, now_ms(), Some(allowed));
         }
-        Self::launch(run.into(), network, settings, sink).await
+        Self::launch(Env::process(), run.into(), network, settings, sink).await
     }
 
     /// As [`Node::start`], but it asks for nothing.
     pub(crate) async fn launch(
+        env: &Env,
         launch: Launch,
         network: ffp2p_net::Config,
         settings: Settings,
         sink: Box<dyn EventSink>,
     ) -> Result<Self, NodeError> {
+        let env = &env.uninterruptible();
         let spec = launch.inputs.spec();
         spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(NodeError::Spec)?;
         let has_secret = network.secret.is_some();
-        let has_list = is_restricted(&network, run_info(spec, &network, None, None).id);
+        let has_list = is_restricted(env, &network, run_info(spec, &network, None, None).id);
         if let Some(disk) = &settings.disk {
             Guard::enforce(disk, has_secret, has_list, false)?;
         }
-        let (mut node, restored) = Self::assemble(launch, network, settings, sink).await?;
+        let (mut node, restored) = Self::assemble(env, launch, network, settings, sink).await?;
         if !node.has_data() {
             node.handle([Input::Pause])?;
         }
@@ -103,6 +106,7 @@ impl Node {
 
     /// The node, and the checkpoints in its store.
     async fn assemble(
+        env: &Env,
         Launch { inputs, is_demonstration, fetched, arrival }: Launch,
         network: ffp2p_net::Config,
         settings: Settings,
@@ -114,12 +118,12 @@ impl Node {
         let about = describe(&inputs, is_demonstration);
         let persistence = Persistence::new(disk.as_ref(), durability, plan.shard_count());
         let info = run_info(&spec, &network, name, Some(about.clone()));
-        let is_open = network.secret.is_none() && !is_restricted(&network, info.id);
+        let is_open = network.secret.is_none() && !is_restricted(env, &network, info.id);
         let warning = inputs.run().and_then(|run| warning(run, is_open));
         let capacity = Capacity::new(info.id);
-        let is_helper = requests().of(info.id).get(&network.machine.id().key()).is_none();
+        let is_helper = env.requests().of(info.id).get(&network.machine.id().key()).is_none();
         let seating = Seating::new(plan.clone(), &config, !is_helper);
-        let other_runs = OtherRuns::new(spec.clone(), about, is_helper.then_some(info.id));
+        let other_runs = OtherRuns::new(env, spec.clone(), about, is_helper.then_some(info.id));
         let name = network.name.clone();
         let folder = disk.as_ref().map(|disk| disk.store().to_owned());
         let remembered = folder.as_ref().map(|folder| folder.join("peers"));
@@ -132,18 +136,20 @@ impl Node {
         store.make_room_for(checkpoints_len(&spec.network), branch_batches_len(&spec));
         let store = Arc::new(store);
         let random_starts = inputs.run().map(random_starts).unwrap_or_default();
-        let schedule = inputs.run().map(|run| Schedule::new(run, threads)).transpose()?;
+        let schedule = inputs.run().map(|run| Schedule::new_in(env, run, threads)).transpose()?;
         let schedule = schedule.map(|schedule| schedule.with_random_starts(random_starts.clone()));
-        let blobs = Serving::new(Arc::clone(&store) as Arc<dyn BlobSource>, &spec, inputs.run());
+        let blobs =
+            Serving::new(env, Arc::clone(&store) as Arc<dyn BlobSource>, &spec, inputs.run());
         let blobs = Arc::new(blobs.with_arrival(arrival.clone()));
         let joiners = Joiners::new(blobs.demand().filter(|_| config.exit_when_done));
         let fetches = blobs.log();
         let exits = config.exit_when_done;
-        let (net, events) = start_node(network, blobs).await?;
+        let (net, events) = start_node(env, network, blobs).await?;
         let (sender, answers) = mpsc::channel(REPLY_QUEUE);
         let gate = Arc::new(ComputeGate::new(Pool::with(threads, nice)));
-        let trainer = Trainer::start(schedule, Arc::clone(&gate), sender, plan.is_by_chapter())
-            .map_err(NodeError::NoThread)?;
+        let trainer =
+            Trainer::start(env, schedule, Arc::clone(&gate), sender, plan.is_by_chapter())
+                .map_err(NodeError::NoThread)?;
         let mut state = first_state(net.id(), &inputs, config);
         let context = quick_fit::FitContext {
             inputs: inputs.clone(),
@@ -154,12 +160,21 @@ impl Node {
             nice,
         };
         let blobs = Arc::clone(&store);
-        let completion =
-            Completion::new(inputs, random_starts, out.clone(), durability, blobs, gate, exits);
+        let completion = Completion::new(
+            env,
+            inputs,
+            random_starts,
+            out.clone(),
+            durability,
+            blobs,
+            gate,
+            exits,
+        );
         let job_share = JobShare::new(net.clone(), sink.gauge());
         let shell = Shell {
+            env: env.clone(),
             bundles: Bundles::default(),
-            fitter: Fitter::new(context, &mut state),
+            fitter: Fitter::new(env, context, &mut state),
             completion,
             other_runs,
             reporter: Reporter::new(sink, spec.clone(), net.id(), name, warning),

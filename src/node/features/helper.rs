@@ -24,6 +24,7 @@ use crate::{
     backbone::{Backbone, Extractor, HelperSpeed, Task, missing_networks},
     cache::files::scratch_folder,
     data::{BackboneId, disk_room, memory},
+    env::Env,
     events::{
         EventSink,
         notes::{note, remind_during},
@@ -44,6 +45,7 @@ const SILENCE: Duration = Duration::from_secs(10);
 /// Computes features or answers for a job until it has them all. Returns false if the connection was lost first.
 /// `prefetched` names the data set that it fetches in advance, as a keeper.
 pub(crate) async fn help(
+    env: &Env,
     network: &Config,
     preparation: &Preparation,
     pool: &Arc<Pool>,
@@ -54,7 +56,8 @@ pub(crate) async fn help(
     let owner = preparation.announcer;
     let network = Config { run: Some(preparation.as_helper()), visits: true, ..network.clone() };
     let pieces = Arc::new(Pieces::default());
-    let Ok((net, events)) = start_node(network.clone(), Arc::<Pieces>::clone(&pieces)).await else {
+    let Ok((net, events)) = start_node(env, network.clone(), Arc::<Pieces>::clone(&pieces)).await
+    else {
         return false;
     };
     let (sender, states) = watch::channel(None);
@@ -69,14 +72,14 @@ pub(crate) async fn help(
             has_ended = following => has_ended,
         }
     });
-    let space = space.min(disk_room(&scratch_folder()));
-    let mut helper = Helper { preparation, network: &network, space, states };
+    let space = space.min(disk_room(&scratch_folder(env)));
+    let mut helper = Helper { env: env.clone(), preparation, network: &network, space, states };
     let loaded = helper.load(&net, pool, sink).await;
     let is_unable = loaded.is_err();
     match loaded {
         Ok(None) => {}
         Ok(Some(work)) => {
-            let worker = Worker::new(work, Arc::clone(pool), pieces);
+            let worker = Worker::new(env, work, Arc::clone(pool), pieces);
             tokio::join!(
                 worker.run(&net, helper.states.clone(), sink),
                 helper.prefetch_photos(prefetched)
@@ -93,6 +96,7 @@ pub(crate) async fn help(
 
 /// Gets the inputs that the owner's states name.
 struct Helper<'a> {
+    env: Env,
     preparation: &'a Preparation,
     network: &'a Config,
     /// The bytes that the run may take on the disk.
@@ -115,9 +119,16 @@ impl Helper<'_> {
         let Some(Task::Answers { model, is_fast }) = state.and_then(|state| state.task) else {
             return Ok(None);
         };
-        let loaded =
-            model::load(&self.preparation.as_helper(), model, is_fast, self.network, sink).await;
-        Ok(Some(Work::for_answers(loaded.map_err(|error| error.to_string())?, model)))
+        let loaded = model::load(
+            &self.env,
+            &self.preparation.as_helper(),
+            model,
+            is_fast,
+            self.network,
+            sink,
+        )
+        .await;
+        Ok(Some(Work::for_answers(&self.env, loaded.map_err(|error| error.to_string())?, model)))
     }
 
     async fn load_backbone(
@@ -130,22 +141,30 @@ impl Helper<'_> {
         let Some(weights) = self.fetch_named(|state| state.weights.as_ref(), sink).await? else {
             return Ok(None);
         };
+        let env = self.env.clone();
         // Loading takes seconds, and the result is remembered.
-        drop(spawn_blocking(move || Extractor::cached(&weights)).await);
+        drop(spawn_blocking(move || Extractor::cached(&env, &weights)).await);
         let next =
             self.fetch_named(|state| state.timed.as_ref().or(state.backbone()), sink).await?;
         let is_timed = self.states.borrow().as_ref().is_some_and(|state| state.timed.is_some());
         if let Some(timed) = next.filter(|_| is_timed) {
             post(
                 net,
-                &measure(net, self.preparation.announcer, timed, Arc::clone(pool), self.space)
-                    .await,
+                &measure(
+                    &self.env,
+                    net,
+                    self.preparation.announcer,
+                    timed,
+                    Arc::clone(pool),
+                    self.space,
+                )
+                .await,
             );
         }
         let Some(id) = self.fetch_named(OwnerState::backbone, sink).await? else {
             return Ok(None);
         };
-        Work::for_features(&id).map(Some).map_err(|error| error.to_string())
+        Work::for_features(&self.env, &id).map(Some).map_err(|error| error.to_string())
     }
 
     /// `None` if the owner has gone first.
@@ -173,9 +192,9 @@ impl Helper<'_> {
         let Some(state) = self.wait_for(|state| named(state).is_some(), sink).await? else {
             return Ok(None);
         };
-        let missing = named(&state).map(missing_networks).unwrap_or_default();
+        let missing = named(&state).map(|id| missing_networks(&self.env, id)).unwrap_or_default();
         let run = self.preparation.as_helper();
-        fetch_weights(&run, &missing, self.network, Patience::WhileOffered, sink).await;
+        fetch_weights(&self.env, &run, &missing, self.network, Patience::WhileOffered, sink).await;
         Ok(named(&state).cloned())
     }
 
@@ -192,7 +211,7 @@ impl Helper<'_> {
             let is_replaced =
                 async { states.wait_for(|state| named(state) != *fetched).await.is_ok() };
             tokio::select! {
-                () = prefetch_set(&id, self.space, self.preparation.as_helper(), self.network) => return,
+                () = prefetch_set(&self.env, &id, self.space, self.preparation.as_helper(), self.network) => return,
                 true = is_replaced => {}
             }
         }
@@ -241,13 +260,16 @@ pub(super) fn blob(hash: &Hash) -> Option<Bytes> {
 }
 
 pub(super) async fn measure(
+    env: &Env,
     net: &Handle,
     owner: NodeId,
     id: BackboneId,
     pool: Arc<Pool>,
     space: u64,
 ) -> Option<HelperSpeed> {
-    let timed = move || Some(Backbone::cached(&id).ok()?.steady_seconds_per_photo(&pool, &id));
+    let env = env.clone();
+    let timed =
+        move || Some(Backbone::cached_in(&env, &id).ok()?.steady_seconds_per_photo(&pool, &id));
     let seconds_per_photo = spawn_blocking(timed).await.ok()??;
     let began = Instant::now();
     let mut rounds = 0;

@@ -12,6 +12,7 @@ use tokio::task::spawn_blocking;
 use crate::{
     backbone::missing_networks,
     data::memory,
+    env::Env,
     events::EventSink,
     model::{Model, bulk::Inference},
     node::sharing::{Patience, ServedWeights, fetch_to_memory, fetch_weights},
@@ -42,14 +43,14 @@ pub(crate) struct ServedModel {
 }
 
 impl ServedModel {
-    pub(crate) fn new(model: &Model) -> io::Result<Self> {
+    pub(crate) fn new(env: &Env, model: &Model) -> io::Result<Self> {
         let file = Bytes::from(model.to_file()?);
         let blob = BlobRef { hash: Hash::of(&file), size: file.len() as u64 };
         check_size(blob.size)?;
         Ok(Self {
             blob,
             file,
-            weights: ServedWeights::from_networks(model.pretrained_networks().into_iter()),
+            weights: ServedWeights::from_networks(env, model.pretrained_networks().into_iter()),
         })
     }
 
@@ -66,6 +67,7 @@ impl BlobSource for ServedModel {
 
 /// Fetches and loads the model of the `job`'s owner. An error says why this machine cannot help.
 pub(super) async fn load(
+    env: &Env,
     job: &RunInfo,
     blob: BlobRef,
     is_fast: bool,
@@ -74,9 +76,11 @@ pub(super) async fn load(
 ) -> Result<Inference, Box<dyn std::error::Error>> {
     check_size(blob.size)?;
     memory::require(COPIES * blob.size)?;
-    let file = fetch_to_memory(job.clone(), blob, network, sink).await?;
+    let file = fetch_to_memory(env, job.clone(), blob, network, sink).await?;
     let model = spawn_blocking(move || Model::read(Path::new("the model"), &file)).await??;
-    let missing = Vec::from_iter(model.pretrained_networks().iter().flat_map(missing_networks));
-    fetch_weights(job, &missing, network, Patience::WhileOffered, sink).await;
-    Ok(spawn_blocking(move || Inference::new(model.into(), is_fast)).await??)
+    let missing =
+        Vec::from_iter(model.pretrained_networks().iter().flat_map(|id| missing_networks(env, id)));
+    fetch_weights(env, job, &missing, network, Patience::WhileOffered, sink).await;
+    let env = env.clone();
+    Ok(spawn_blocking(move || Inference::new(&env, model.into(), is_fast)).await??)
 }

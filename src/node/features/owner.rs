@@ -23,6 +23,7 @@ use crate::{
     backbone::{Task, Team},
     cache::sets::hash_in,
     data::{BackboneId, counted},
+    env::Env,
     events::{self, EventSink, NoteKind, notes::note, progress::Gauge},
     ff::Rounding,
     node::{
@@ -37,6 +38,7 @@ const MAX_NAMES: usize = 1024;
 
 #[derive(Debug)]
 pub(crate) struct PhotoOwner {
+    env: Env,
     team: Team,
     /// For a job that applies a model.
     model: Option<ServedModel>,
@@ -117,8 +119,9 @@ impl BlobSource for PhotoOwner {
 }
 
 impl PhotoOwner {
-    pub(crate) fn new(leases: PieceLeases) -> Self {
+    pub(crate) fn new(env: &Env, leases: PieceLeases) -> Self {
         Self {
+            env: env.clone(),
             team: Team::new(leases),
             model: None,
             weights: Mutex::default(),
@@ -137,7 +140,7 @@ impl PhotoOwner {
         let mut served = self.weights.lock();
         served.take_if(|(earlier, _)| *earlier != id);
         let (_, weights) =
-            served.get_or_insert_with(|| (id.clone(), ServedWeights::of(&id).into()));
+            served.get_or_insert_with(|| (id.clone(), ServedWeights::of(&self.env, &id).into()));
         Some(Arc::clone(weights))
     }
 

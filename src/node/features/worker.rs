@@ -13,6 +13,7 @@ use super::{
 use crate::{
     backbone::{Extractor, FeaturesError, Round},
     data::{BackboneId, counted},
+    env::Env,
     events::{EventSink, NoteKind, notes::WaitReporter},
     model::bulk::Inference,
     spec::is_usable_extractor,
@@ -30,8 +31,8 @@ pub(super) struct Work {
 }
 
 impl Work {
-    pub(super) fn for_features(id: &BackboneId) -> Result<Self, FeaturesError> {
-        let network = Extractor::cached(id)?;
+    pub(super) fn for_features(env: &Env, id: &BackboneId) -> Result<Self, FeaturesError> {
+        let network = Extractor::cached(env, id)?;
         let id = id.clone();
         Ok(Self {
             round: Round::for_features(&id),
@@ -39,24 +40,26 @@ impl Work {
         })
     }
 
-    pub(super) fn for_answers(inference: Inference, model: BlobRef) -> Self {
+    pub(super) fn for_answers(env: &Env, inference: Inference, model: BlobRef) -> Self {
+        let env = env.clone();
         Self {
             round: inference.round(model),
-            compute: Arc::new(move |pool, inputs| inference.answer(pool, inputs)),
+            compute: Arc::new(move |pool, inputs| inference.answer(&env, pool, inputs)),
         }
     }
 }
 
 #[derive(Clone)]
 pub(super) struct Worker {
+    pub(super) env: Env,
     work: Work,
     pool: Arc<Pool>,
     pieces: Arc<Pieces>,
 }
 
 impl Worker {
-    pub(super) fn new(work: Work, pool: Arc<Pool>, pieces: Arc<Pieces>) -> Self {
-        Self { work, pool, pieces }
+    pub(super) fn new(env: &Env, work: Work, pool: Arc<Pool>, pieces: Arc<Pieces>) -> Self {
+        Self { env: env.clone(), work, pool, pieces }
     }
 
     /// Runs until the owner has ended or gone.
@@ -118,7 +121,7 @@ impl Worker {
         if id != own
             && is_usable_extractor(id)
             && id.weights().networks().all(is_loaded)
-            && let Ok(work) = Work::for_features(id)
+            && let Ok(work) = Work::for_features(&self.env, id)
         {
             self.work = work;
             self.pieces.renew(&[]);

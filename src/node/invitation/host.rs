@@ -19,12 +19,15 @@ use tokio::{
 };
 
 use super::states::{HostState, MemberState, POLL_INTERVAL, contributor_id, encoded};
-use crate::node::{
-    JoinError, NodeError,
-    description::announcement,
-    joining::network::{endpoint::start_node, runtime::runtime},
-    peers::bulletins::{BulletinReader, News},
-    sharing::ServedWeights,
+use crate::{
+    env::Env,
+    node::{
+        JoinError, NodeError,
+        description::announcement,
+        joining::network::{endpoint::start_node, runtime::runtime},
+        peers::bulletins::{BulletinReader, News},
+        sharing::ServedWeights,
+    },
 };
 
 /// The least time between two fetches from one member.
@@ -75,20 +78,26 @@ pub(crate) struct Inviter {
 
 impl Inviter {
     /// Starts the node on a thread of its own.
-    pub(crate) fn start(network: Config, name: &str, state: HostState) -> Result<Self, JoinError> {
+    pub(crate) fn start(
+        env: &Env,
+        network: Config,
+        name: &str,
+        state: HostState,
+    ) -> Result<Self, JoinError> {
         if encoded(&state).len() > MAX_BULLETIN / 2 {
             let text = "the names of the classes are too long for an invitation; shorten them";
             return Err(JoinError::Input(text.to_owned()));
         }
         let network = Config { run: Some(announcement(name)), visits: false, ..network };
-        let weights = Arc::new(ServedWeights::of(&state.backbone));
+        let weights = Arc::new(ServedWeights::of(env, &state.backbone));
         let peers = Arc::<Mutex<Peers>>::default();
         let shared = Arc::clone(&peers);
         let (stop, stopped) = oneshot::channel();
         let (started, start) = std::sync::mpsc::sync_channel(1);
+        let env = env.clone();
         let thread = thread::spawn(move || {
             let spawned = runtime().and_then(|runtime| {
-                let node = runtime.block_on(start_node(network, weights));
+                let node = runtime.block_on(start_node(&env, network, weights));
                 Ok((node.map_err(NodeError::from)?, runtime))
             });
             // The receiver waits for either.

@@ -24,6 +24,7 @@ use super::{
 use crate::{
     backbone::missing_networks,
     data::{counted, listed_names},
+    env::Env,
     events::{
         Event, EventSink, NoteKind,
         notes::{WaitReporter, note},
@@ -109,6 +110,7 @@ fn note_if_new(sink: &mut dyn EventSink, last: &mut String, text: String) {
 
 #[derive(Debug)]
 pub(crate) struct Member {
+    env: Env,
     invitation: Invitation,
     /// Its id as a contributor.
     id: String,
@@ -162,6 +164,7 @@ fn member_tag(machine_name: &str, folder: Option<&Path>) -> u64 {
 impl Member {
     /// `network` is that of its training nodes. Without a folder of photos, it only helps.
     pub(crate) async fn connect(
+        env: &Env,
         invitation: Invitation,
         network: Config,
         folder: Option<PathBuf>,
@@ -169,7 +172,7 @@ impl Member {
     ) -> Result<Self, JoinError> {
         let config = Config { run: Some(invitation.as_member()), ..as_visitor(network.clone()) };
         let source = Arc::new(UploadSource::default());
-        let spawned = start_node(config, Arc::<UploadSource>::clone(&source)).await;
+        let spawned = start_node(env, config, Arc::<UploadSource>::clone(&source)).await;
         let (net, mut events) = spawned.map_err(NodeError::from)?;
         let (view, host) = watch::channel(HostView::default());
         let mut tasks = JoinSet::new();
@@ -183,6 +186,7 @@ impl Member {
             ..MemberState::default()
         };
         Ok(Self {
+            env: env.clone(),
             invitation,
             id: contributor_id(network.machine.id(), tag),
             network,
@@ -269,11 +273,12 @@ impl Member {
         let began = Instant::now();
         while began.elapsed() < RESTART_TIMEOUT {
             notes.update(sink, Some(waiting.clone()));
-            let mut found = discover_runs(&visitor).await?.invitations.into_iter();
+            let mut found = discover_runs(&self.env, &visitor).await?.invitations.into_iter();
             if let Some(again) =
                 found.find(|found| found.name == name && found.host_name == host_name)
             {
                 let again = Self::connect(
+                    &self.env,
                     again,
                     self.network.clone(),
                     self.folder.clone(),
@@ -363,7 +368,7 @@ impl Member {
         if !photos.take_change(host_state) {
             return Ok(());
         }
-        let missing = missing_networks(&host_state.backbone);
+        let missing = missing_networks(&self.env, &host_state.backbone);
         let visitor = as_visitor(self.network.clone());
         if !missing.is_empty() {
             sink.on_note(
@@ -371,11 +376,20 @@ impl Member {
                 &format!("asking {} for the pretrained network", self.invitation.host_name),
             );
             // What the host lacks is looked for elsewhere below.
-            fetch_weights(&self.invitation.as_member(), &missing, &visitor, Patience::Short, sink)
-                .await;
+            fetch_weights(
+                &self.env,
+                &self.invitation.as_member(),
+                &missing,
+                &visitor,
+                Patience::Short,
+                sink,
+            )
+            .await;
         }
         let supply = Supply::on(&visitor, self.may_download);
-        match with_backbone(supply, sink, |sink| photos.upload(host_state, sink)) {
+        match with_backbone(&self.env, supply, sink, |sink| {
+            photos.upload(&self.env, host_state, sink)
+        }) {
             Ok(None) => {}
             Ok(Some((blob, remarks))) => {
                 for remark in remarks {
@@ -429,7 +443,7 @@ impl Member {
         let may_appear =
             || began.elapsed() < MAX_SEARCH_TIME && self.host.borrow().holds(&round.key);
         loop {
-            match await_run(visitor, Some(&round.run), sink).await {
+            match await_run(&self.env, visitor, Some(&round.run), sink).await {
                 Err(JoinError::NoRun(_)) if may_appear() => {}
                 found => return found,
             }
@@ -451,7 +465,8 @@ impl Member {
             ..RunConfig::default()
         };
         let run =
-            load_run(found, None, &given, &mut visitor, self.may_download, None, sink).await?;
+            load_run(&self.env, found, None, &given, &mut visitor, self.may_download, None, sink)
+                .await?;
         let name = self.invitation.name.clone();
         let network = Config { run: visitor.run, ..network };
         Ok(Invited { run, name, network, given })

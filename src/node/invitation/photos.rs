@@ -19,6 +19,7 @@ use crate::{
         feature_upload::{FeatureUpload, HostClasses},
     },
     data::{BackboneId, Hints, Reading, Source, counted, image_paths, is_container, listed_names},
+    env::Env,
     events::{EventSink, Stage, progress::Progress},
     node::{JoinError, trainer::hashed},
     project::host_class_ids,
@@ -157,19 +158,20 @@ impl Photos {
     /// the photos that such an upload lacks, so it is dropped, and another is due.
     pub(super) fn upload(
         &mut self,
+        env: &Env,
         HostState { classes, backbone, .. }: &HostState,
         sink: &mut dyn EventSink,
     ) -> Result<Option<(BlobRef, Vec<String>)>, FeaturesError> {
         let offered: Vec<_> =
             classes.iter().map(|class| [&class.id, &class.name, &class.folder]).collect();
         self.classes.update(&offered);
-        let progress = Progress::new(sink);
-        let mut watch = progress.watch(Stage::Features);
+        let progress = Progress::new(env, sink);
+        let mut watch = progress.watch(Stage::Features)?;
         let read = unless_moved(&self.folder, || {
             for (id, folder) in host_class_ids(&self.folder) {
                 self.classes.pin(folder, id);
             }
-            FeatureUpload::of_folder(&self.folder, &self.classes, backbone, &mut watch)
+            FeatureUpload::of_folder(env, &self.folder, &self.classes, backbone, &mut watch)
         });
         self.are_moving = read.is_none();
         let Some((upload, remarks)) = read.transpose()? else { return Ok(None) };

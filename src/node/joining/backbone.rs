@@ -20,6 +20,7 @@ use crate::{
     },
     cache::models::keep_model,
     data::BackboneId,
+    env::Env,
     events::{EventSink, Note, Stage, notes::note, progress::Progress},
     node::{
         JoinError,
@@ -27,7 +28,6 @@ use crate::{
         sharing::{Patience, fetch_network},
     },
     spec::{HubName, Spec, origin_of, pinned_encoders},
-    system::context::Context,
     text::megabytes,
 };
 
@@ -61,8 +61,8 @@ impl<'a> Supply<'a> {
     }
 
     /// For a network that a run can do without. A machine that is offline on purpose would search for peers every time.
-    pub(crate) fn for_optional(self) -> Self {
-        match Hub::of_user().forbidden_by() {
+    pub(crate) fn for_optional(self, env: &Env) -> Self {
+        match Hub::of(env).forbidden_by() {
             Some(_) => Self { network: None, usual_network: || None, ..self },
             None => self,
         }
@@ -71,28 +71,35 @@ impl<'a> Supply<'a> {
 
 /// Makes sure that the backbone of a model is here, if it has one.
 pub(crate) fn load_backbone(
+    env: &Env,
     spec: &Spec,
     supply: Supply<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<(), JoinError> {
     let load = |_: &mut dyn EventSink| {
-        attach_frozen(spec)?;
-        spec.form.backbone().or(spec.form.text_encoder()).map(Extractor::cached).transpose()
+        attach_frozen(env, spec)?;
+        spec.form
+            .backbone()
+            .or(spec.form.text_encoder())
+            .map(|id| Extractor::cached(env, id))
+            .transpose()
     };
-    with_backbone(supply, sink, load).map(drop)
+    with_backbone(env, supply, sink, load).map(drop)
 }
 
 /// Runs `work`; if it lacks a backbone, gets that and runs it again.
 pub(crate) fn with_backbone<T, E: Into<JoinError>>(
+    env: &Env,
     supply: Supply<'_>,
     sink: &mut dyn EventSink,
     mut work: impl FnMut(&mut dyn EventSink) -> Result<T, E>,
 ) -> Result<T, JoinError> {
     match work(sink).map_err(Into::into) {
         Err(JoinError::Features(FeaturesError::Missing { id, advice })) => {
-            get_backbone(&id, supply, sink).map_err(|why| match why {
+            get_backbone(env, &id, supply, sink).map_err(|why| match why {
                 FetchError::Unavailable(why) => JoinError::NoBackbone { why, advice },
                 FetchError::Shortage(why) => FeaturesError::Shortage(why).into(),
+                FetchError::Cancelled(cancelled) => cancelled.into(),
             })?;
         }
         result => return result,
@@ -102,64 +109,66 @@ pub(crate) fn with_backbone<T, E: Into<JoinError>>(
 
 /// Puts the backbone into the cache. An error completes the sentence of [`JoinError::NoBackbone`].
 pub(crate) fn get_backbone(
+    env: &Env,
     id: &BackboneId,
     supply: Supply<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<(), FetchError> {
-    let hub = Hub::of_user();
+    let hub = Hub::of(env);
     let mut downloads = Vec::new();
     // Only searched once, because that takes seconds.
     let mut runs = None;
-    for network in missing_networks(id) {
-        Progress::new(sink).begin(Stage::Download);
+    for network in missing_networks(env, id) {
+        Progress::new(env, sink).begin(Stage::Download);
         let on_hub = HubFile::of(&network);
         if let Some(file) = on_hub.and_then(|file| hub.cached_by_client(&file)) {
-            keep_model(blob_of(&network), &file).map_err(DownloadError::Disk)?;
+            keep_model(env, blob_of(&network), &file).map_err(DownloadError::Disk)?;
             continue;
         }
         let origin = origin_of(&network).filter(|_| {
             supply.is_users_choice || pinned_encoders().any(|(_, pinned)| pinned == network)
         });
         if let Some(origin) = &origin
-            && EncoderDownload::import_from_client(&hub, origin, Some(&network))?
+            && EncoderDownload::import_from_client(env, &hub, origin, Some(&network))?
         {
             continue;
         }
         // The caller may be inside a runtime already.
-        let context = Context::current();
-        let fetch = || context.enter(|| from_peers(&network, supply, &mut runs, sink));
+        let fetch = || from_peers(env, &network, supply, &mut runs, sink);
         let fetched = std::thread::scope(|scope| scope.spawn(fetch).join())
             .unwrap_or_else(|panic| resume_unwind(panic));
-        context.pause_or_cancel();
+        env.check()?;
         match fetched.map(|file| megabytes(file.len() as u64)) {
             Some(size) => note(
                 sink,
                 Note::detail(format!("fetched the pretrained network ({size}) from a peer")),
             ),
             None => match origin {
-                Some(origin) => download_encoder(&hub, &origin, Some(&network), supply, sink)?,
+                Some(origin) => download_encoder(env, &hub, &origin, Some(&network), supply, sink)?,
                 None => downloads.push(on_hub.ok_or("no peer has it".to_owned())?),
             },
         }
     }
-    if downloads.is_empty() { Ok(()) } else { from_hub(&hub, &downloads, supply, sink) }
+    if downloads.is_empty() { Ok(()) } else { from_hub(env, &hub, &downloads, supply, sink) }
 }
 
 /// Puts a repository into the cache for the first time. No peer can help, because its hash is not known yet.
 pub(crate) fn get_named(
+    env: &Env,
     name: &HubName,
     supply: Supply<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<(), FetchError> {
-    let hub = Hub::of_user();
-    Progress::new(sink).begin(Stage::Download);
-    match EncoderDownload::import_from_client(&hub, name, None)? {
+    let hub = Hub::of(env);
+    Progress::new(env, sink).begin(Stage::Download);
+    match EncoderDownload::import_from_client(env, &hub, name, None)? {
         true => Ok(()),
-        false => download_encoder(&hub, name, None, supply, sink),
+        false => download_encoder(env, &hub, name, None, supply, sink),
     }
 }
 
 fn download_encoder(
+    env: &Env,
     hub: &Hub,
     name: &HubName,
     expected: Option<&BackboneId>,
@@ -172,11 +181,11 @@ fn download_encoder(
         hub,
         name,
         expected,
-        &mut download_notes(sink, name.repository(), 0),
+        &mut download_notes(env, sink, name.repository(), 0),
     )?;
     let what = format!("{} from {host}", download.describe());
     ask(supply, &what).map_err(|why| why + advice)?;
-    Ok(download.run(hub, &mut download_notes(sink, &what, download.size()))?)
+    Ok(download.run(env, hub, &mut download_notes(env, sink, &what, download.size()))?)
 }
 
 fn allowed_host(hub: &Hub) -> Result<String, String> {
@@ -191,6 +200,7 @@ fn ask(supply: Supply<'_>, what: &str) -> Result<(), String> {
 }
 
 fn from_peers(
+    env: &Env,
     id: &BackboneId,
     supply: Supply<'_>,
     runs: &mut Option<Vec<FoundRun>>,
@@ -203,22 +213,23 @@ fn from_peers(
     };
     let search = async {
         if runs.is_none() {
-            *runs = Some(discover_runs(&network).await.ok()?.runs);
+            *runs = Some(discover_runs(env, &network).await.ok()?.runs);
         }
         let runs = runs.iter().flatten().filter_map(|run| Some((run.id, run.spec.as_ref().ok()?)));
         for (run, spec) in runs.filter(|(_, spec)| has_it(spec)).take(MAX_RUNS) {
             aim(&mut network, run);
             let run = run_info(spec, &network, None, None);
-            if let Ok(file) = fetch_network(&run, id, &network, Patience::Short, sink).await {
+            if let Ok(file) = fetch_network(env, &run, id, &network, Patience::Short, sink).await {
                 return Some(file);
             }
         }
         None
     };
-    runtime().ok()?.block_on(run_until_cancelled(search)).ok()?
+    runtime().ok()?.block_on(run_until_cancelled(env, search)).ok()?
 }
 
 fn from_hub(
+    env: &Env,
     hub: &Hub,
     files: &[HubFile],
     supply: Supply<'_>,
@@ -228,7 +239,7 @@ fn from_hub(
     let describe = |files: &[HubFile]| format!("{} from {host}", HubFile::describe(files));
     ask(supply, &describe(files))?;
     files.iter().try_for_each(|file| {
-        hub.download(file, &mut download_notes(sink, &describe(&[*file]), file.blob.size))
+        hub.download(file, &mut download_notes(env, sink, &describe(&[*file]), file.blob.size))
             .map_err(FetchError::from)
     })
 }

@@ -8,11 +8,9 @@ use ffp2p_proto::{
     selection::{Facts, Liveness, Selection, select},
 };
 
-use super::{
-    discovery::{Discovery, FoundRun},
-    network::endpoint::requests,
-};
+use super::discovery::{Discovery, FoundRun};
 use crate::{
+    env::Env,
     node::{JoinError, description::preparation::Preparation, lifecycle::offers::PastRun},
     store::kept::{
         catalogue::{Catalogue, Entry, Index, Pending, Role, Storage},
@@ -101,6 +99,7 @@ impl Candidate {
 
 #[derive(Debug)]
 pub(crate) struct Candidates<'a> {
+    env: Env,
     network: &'a Config,
     catalogue: Catalogue,
     index: Index,
@@ -109,21 +108,21 @@ pub(crate) struct Candidates<'a> {
 }
 
 impl<'a> Candidates<'a> {
-    pub(crate) fn new(network: &'a Config) -> Self {
-        let catalogue = Catalogue::of_user();
+    pub(crate) fn new(env: &Env, network: &'a Config) -> Self {
+        let catalogue = Catalogue::of(env);
         let mut index = catalogue.read();
         index.entries.retain(|entry| entry.scope.counts_on(network));
         index.pending.retain(|pending| pending.scope.counts_on(network));
-        Self { network, catalogue, index, now_ms: now_ms(), all: Vec::new() }
+        Self { env: env.clone(), network, catalogue, index, now_ms: now_ms(), all: Vec::new() }
     }
 
     /// The runs that are prepared, trained or served now.
-    pub(crate) fn live(network: &'a Config, around: &Discovery) -> Self {
-        let mut this = Self::new(network);
+    pub(crate) fn live(env: &Env, network: &'a Config, around: &Discovery) -> Self {
+        let mut this = Self::new(env, network);
         for run in &around.runs {
             let liveness = if run.is_unfinished() { Liveness::Working } else { Liveness::Complete };
             let by_timer = run.ages.oldest.as_millis() as u64;
-            let stamp = requests().of(run.id).iter().map(|(_, request)| request.stamp).max();
+            let stamp = env.requests().of(run.id).iter().map(|(_, request)| request.stamp).max();
             let by_clock = stamp.map_or(by_timer, |stamp| this.now_ms.saturating_sub(stamp));
             let age = by_timer.min(by_clock)..=by_timer.max(by_clock);
             let mut new = this.candidate(Some(run.run_id()), Some(run.id), liveness, age);
@@ -157,7 +156,7 @@ impl<'a> Candidates<'a> {
         liveness: Liveness,
         age_ms: RangeInclusive<u64>,
     ) -> Candidate {
-        let requests = network_id.map(|id| requests().of(id)).unwrap_or_default();
+        let requests = network_id.map(|id| self.env.requests().of(id)).unwrap_or_default();
         let entries = || self.index.runs().filter(|entry| Some(entry.network_id) == network_id);
         let with_role = |role| entries().find(|entry| entry.role == role);
         // Only a demonstration is signed for and not recorded as asked.
@@ -224,7 +223,7 @@ impl<'a> Candidates<'a> {
                 continue;
             }
             if number < MAX_SIGNED {
-                self.catalogue.load_requests(entry, requests());
+                self.catalogue.load_requests(entry, self.env.requests());
             }
             let age = self.index.age_ms(entry.stamp, self.now_ms);
             self.all.push(self.candidate(

@@ -11,9 +11,10 @@ use ffp2p_proto::{
 };
 use futures::future::join_all;
 
-use super::{network::endpoint::requests, observer::Observer};
+use super::observer::Observer;
 use crate::{
     data::{PRIVATE, kind_of},
+    env::Env,
     events::{
         EventSink, Note, NoteKind, Topic, notes::note, progress::Prepared, reports::Report, speed,
     },
@@ -86,7 +87,7 @@ impl Discovery {
     }
 
     /// Several answers may be about one run.
-    pub(crate) fn from_answers(mut answers: Vec<Found>, is_locked: bool) -> Self {
+    pub(crate) fn from_answers(env: &Env, mut answers: Vec<Found>, is_locked: bool) -> Self {
         let invitations = answers.iter().filter_map(Invitation::of).collect();
         let mut all = Self { invitations, ..Self::default() };
         answers.retain(|found| !is_invitation(found.run));
@@ -116,7 +117,7 @@ impl Discovery {
             new.name.is_none()
                 || training.all(|run| {
                     run.name() != new.name
-                        || requests().of(run.id).is_superseded_by(&requests().of(new.id))
+                        || env.requests().of(run.id).is_superseded_by(&env.requests().of(new.id))
                 })
         });
         all
@@ -124,8 +125,8 @@ impl Discovery {
 }
 
 /// Joins each run briefly, because only members learn its accuracy and its machines.
-pub(crate) async fn add_details(runs: &mut [FoundRun], network: &ffp2p_net::Config) {
-    let asked = runs.iter_mut().take(MAX_DETAILED).map(|run| run.observe(network.clone()));
+pub(crate) async fn add_details(env: &Env, runs: &mut [FoundRun], network: &ffp2p_net::Config) {
+    let asked = runs.iter_mut().take(MAX_DETAILED).map(|run| run.observe(env, network.clone()));
     for error in join_all(asked).await.into_iter().filter_map(Result::err) {
         tracing::debug!(%error, "a run is listed without its accuracy");
     }
@@ -216,10 +217,14 @@ impl FoundRun {
     }
 
     /// Completes the summary as an onlooker of the run.
-    async fn observe(&mut self, mut network: ffp2p_net::Config) -> Result<(), JoinError> {
+    async fn observe(
+        &mut self,
+        env: &Env,
+        mut network: ffp2p_net::Config,
+    ) -> Result<(), JoinError> {
         description::aim(&mut network, self.id);
         let spec = self.spec()?.clone();
-        let mut observer = Observer::join(&spec, Role::Onlooker, network).await?;
+        let mut observer = Observer::join(env, &spec, Role::Onlooker, network).await?;
         let mut until = LISTEN_TIME;
         while observer.elapsed() < until {
             observer.step().await?;

@@ -6,10 +6,10 @@ use crate::{
     backbone::FeaturesError,
     cache::SharingError,
     data::DataError,
+    env::Cancelled,
     model::ModelError,
     node::error::NodeError,
     store::{StoreError, kept::KeptError},
-    system::context::Cancelled,
     text::megabytes,
     train::config::{InputError, SpecArgsError},
 };
@@ -99,6 +99,16 @@ const NO_SECRET: &str = "is locked: give its secret with --secret, or in a file 
 impl JoinError {
     pub(crate) fn locked(network: &ffp2p_net::Config, at: &[String]) -> Self {
         Self::Locked { at: at.to_vec(), has_secret: network.secret.is_some() }
+    }
+}
+
+impl JoinError {
+    /// Whether the job was cancelled. No fallback may accept such an error.
+    pub(crate) fn is_cancelled(&self) -> bool {
+        matches!(self, Self::Node(NodeError::Cancelled))
+            || matches!(self, Self::Spec(error) if error.is_cancelled())
+            || matches!(self, Self::Features(error) if error.is_cancelled())
+            || matches!(self, Self::Data(error) if error.is_cancelled())
     }
 }
 

@@ -3,6 +3,7 @@
 
 use super::{discovery::FoundRun, search::discover_runs};
 use crate::{
+    env::Env,
     node::JoinError,
     spec::{Placement, Run, Spec, shape_of},
     train::config::{RunConfig, upgrades::on_given_data},
@@ -14,14 +15,19 @@ fn has_private_tables(spec: &Spec) -> bool {
 
 /// The run of `spec` on this machine's table, if it differs from `own` only by its columns' statistics
 /// and by further classes.
-pub(crate) fn adopt_statistics(spec: &Spec, own: &Run, given: &RunConfig) -> Option<Run> {
+pub(crate) fn adopt_statistics(
+    env: &Env,
+    spec: &Spec,
+    own: &Run,
+    given: &RunConfig,
+) -> Option<Run> {
     let theirs = &spec.form;
     let ours = &own.spec.form;
     let is_alike = has_private_tables(spec)
         && has_private_tables(&own.spec)
         && spec.has_classes_of(&own.spec)
         && theirs.has_conventions_of(ours);
-    let run = is_alike.then(|| on_given_data(spec, own, given, &mut |_: &_| ()))??;
+    let run = is_alike.then(|| on_given_data(env, spec, own, given, &mut |_: &_| ()))??;
     let shape = given.init.as_ref().map(|_| shape_of(&own.spec)).unwrap_or_default();
     let typed = given.settings.clone().or(shape).build(&run.data).ok()?;
     (Spec { start: own.spec.start.clone(), ..typed } == *spec).then_some(run)
@@ -29,6 +35,7 @@ pub(crate) fn adopt_statistics(spec: &Spec, own: &Run, given: &RunConfig) -> Opt
 
 /// Searches before starting a node, so that this machine's own statistics are not announced needlessly.
 pub(crate) async fn find_federated_run(
+    env: &Env,
     own: &Run,
     given: &RunConfig,
     network: &ffp2p_net::Config,
@@ -36,10 +43,10 @@ pub(crate) async fn find_federated_run(
     if !has_private_tables(&own.spec) {
         return Ok(None);
     }
-    let mut runs = discover_runs(network).await?.runs;
+    let mut runs = discover_runs(env, network).await?.runs;
     runs.sort_by_key(|run| (run.id != own.spec.run_id(), run.id));
     Ok(runs.into_iter().find_map(|found| {
-        let run = adopt_statistics(found.spec.as_ref().ok()?, own, given)?;
+        let run = adopt_statistics(env, found.spec.as_ref().ok()?, own, given)?;
         Some((found, run))
     }))
 }

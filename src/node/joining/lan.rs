@@ -11,11 +11,12 @@ use super::{
     model_fetching::IfUnfinished,
     network::{
         defaults::{as_visitor, machine_identity, usual_folder},
-        endpoint::{is_restricted, record_run, requests, until_stopped},
+        endpoint::{is_restricted, record_run, until_stopped},
     },
     search::{Joinable, await_run, discover_runs, find_joinable},
 };
 use crate::{
+    env::Env,
     events::{EventSink, progress::Tracker},
     model::{Model, Which},
     node::{
@@ -34,7 +35,7 @@ use crate::{
             opening::{OpenStore, open_store},
         },
     },
-    system::{context::Context, control::JobControl, entropy::private_seed, naming::host_name},
+    system::{control::JobControl, entropy::private_seed, naming::host_name},
     train::config::{
         RunConfig,
         repeated::entry_for,
@@ -131,8 +132,8 @@ impl Lan {
     /// If the network cannot be started.
     pub async fn runs(&self) -> Result<Vec<FoundRun>, JoinError> {
         let visitor = as_visitor(self.network.clone());
-        let mut runs = discover_runs(&visitor).await?.runs;
-        add_details(&mut runs, &visitor).await;
+        let mut runs = discover_runs(Env::process(), &visitor).await?.runs;
+        add_details(Env::process(), &mut runs, &visitor).await;
         Ok(runs)
     }
 
@@ -142,22 +143,28 @@ impl Lan {
     /// If there is no run or more than one, it is locked, or its inputs cannot be had.
     pub async fn join(&self, sink: impl EventSink + 'static) -> Result<Node, JoinError> {
         let sink = Tracker::new(Box::new(sink));
-        Node::on_own_threads(self.context(), self.clone().join_run(sink)).await
+        let lan = self.clone();
+        Node::on_own_threads(self.env(), |env| async move { lan.join_run(&env, sink).await }).await
     }
 
-    fn context(&self) -> Context {
-        Context::for_job(self.threads, None, &JobControl::new())
+    fn env(&self) -> Env {
+        Env::for_job(self.threads, None, &JobControl::new())
     }
 
-    async fn join_run(self, mut sink: impl EventSink + 'static) -> Result<Node, JoinError> {
+    async fn join_run(
+        self,
+        env: &Env,
+        mut sink: impl EventSink + 'static,
+    ) -> Result<Node, JoinError> {
         let mut visitor = as_visitor(self.network.clone());
-        let found = await_run(&mut visitor, self.run.as_deref(), &mut sink).await?;
+        let found = await_run(env, &mut visitor, self.run.as_deref(), &mut sink).await?;
         let name = found.name();
         let given = RunConfig::default();
         let run =
-            load_run(found, None, &given, &mut visitor, self.may_download, None, &mut sink).await?;
+            load_run(env, found, None, &given, &mut visitor, self.may_download, None, &mut sink)
+                .await?;
         let network = Network { run: visitor.run, ..self.network.clone() };
-        self.node(run, name, None, network, sink).await
+        self.node(env, run, name, None, network, sink).await
     }
 
     /// Finds an invitation, and hands over the features of the photos in `folder`. It then waits for the host's next
@@ -170,17 +177,22 @@ impl Lan {
         folder: &Path,
         sink: impl EventSink + 'static,
     ) -> Result<Node, JoinError> {
-        Node::on_own_threads(self.context(), self.clone().join_invitation(folder.to_owned(), sink))
-            .await
+        let lan = self.clone();
+        let folder = folder.to_owned();
+        Node::on_own_threads(self.env(), |env| async move {
+            lan.join_invitation(&env, folder, sink).await
+        })
+        .await
     }
 
     async fn join_invitation(
         self,
+        env: &Env,
         folder: PathBuf,
         mut sink: impl EventSink + 'static,
     ) -> Result<Node, JoinError> {
         let visitor = as_visitor(self.network.clone());
-        let found = find_joinable(&visitor, self.run.as_deref()).await?;
+        let found = find_joinable(env, &visitor, self.run.as_deref()).await?;
         let Joinable::Invitation(invitation) = found else {
             return Err(JoinError::NoRun(
                 "there is a run, but no invitation; its host presses Invite others".into(),
@@ -188,14 +200,14 @@ impl Lan {
         };
         let network = self.network.clone();
         let mut member =
-            Member::connect(invitation, network, Some(folder), self.may_download).await?;
+            Member::connect(env, invitation, network, Some(folder), self.may_download).await?;
         let invited = member.next_training(&mut sink).await;
         member.leave().await;
         let ended = || {
             JoinError::NoRun("the invitation has ended before a training; ask for a new one".into())
         };
         let Invited { run, name, network, .. } = invited?.ok_or_else(ended)?;
-        self.node(run, Some(name), None, network, sink).await
+        self.node(env, run, Some(name), None, network, sink).await
     }
 
     /// Waits for the end of the run, and fetches its model from any peer. This machine does no work for it.
@@ -203,7 +215,7 @@ impl Lan {
     /// # Errors
     /// If there is no run or more than one, or it is locked.
     pub async fn export(&self, sink: impl EventSink) -> Result<Model, JoinError> {
-        self.fetch(IfUnfinished::Wait, sink).await
+        self.fetch(Env::process(), IfUnfinished::Wait, sink).await
     }
 
     /// As [`Lan::export`], but takes the model of an unfinished run as it is.
@@ -211,11 +223,12 @@ impl Lan {
     /// # Errors
     /// As [`Lan::export`], and if the run has no checkpoints yet.
     pub async fn export_now(&self, sink: impl EventSink) -> Result<Model, JoinError> {
-        self.fetch(IfUnfinished::TakeLatest, sink).await
+        self.fetch(Env::process(), IfUnfinished::TakeLatest, sink).await
     }
 
     async fn fetch(
         &self,
+        env: &Env,
         if_unfinished: IfUnfinished,
         mut sink: impl EventSink,
     ) -> Result<Model, JoinError> {
@@ -227,11 +240,12 @@ impl Lan {
             awaits_start: true,
             check: &|_| Ok(()),
         };
-        export(&as_visitor(self.network.clone()), query, &mut sink).await
+        export(env, &as_visitor(self.network.clone()), query, &mut sink).await
     }
 
     pub(crate) async fn node(
         &self,
+        env: &Env,
         run: Run,
         name: Option<String>,
         own: Option<OwnRun<'_>>,
@@ -241,14 +255,14 @@ impl Lan {
         let given = own.as_ref().map(|own| own.config);
         let store = own.as_ref().and_then(|own| own.store);
         let OpenStore { disk, durability } =
-            open_store(store, &run.spec, StoreUser::Node, &mut sink)?;
+            open_store(env, store, &run.spec, StoreUser::Node, &mut sink)?;
         if let Some(given) = given.filter(|_| disk.is_some()) {
-            record_start(disk.as_ref(), given, &run);
+            record_start(env, disk.as_ref(), given, &run);
             if store.is_none() {
-                record_data_path(&run.spec, given.data.as_deref());
+                record_data_path(env, &run.spec, given.data.as_deref());
             }
         }
-        cache_start_model(&run);
+        cache_start_model(env, &run);
         let network_id = run_info(&run.spec, &network, None, None).id;
         let scope = Scope::new(store, Some(&network));
         let entry = match given {
@@ -257,24 +271,32 @@ impl Lan {
         };
         let access = Some(network.access_digest().to_string());
         let entry = Entry { network_id, name: name.clone(), access, ..entry };
-        let catalogue = Catalogue::of_user();
-        catalogue.load_requests(&entry, requests());
+        let catalogue = Catalogue::of(env);
+        catalogue.load_requests(&entry, env.requests());
         // A request without the run's allow list would lift it for all helpers.
         if let Some(disk) = &disk {
             Guard::enforce(
                 disk,
                 network.secret.is_some(),
-                is_restricted(&network, network_id),
+                is_restricted(env, &network, network_id),
                 false,
             )
             .map_err(NodeError::from)?;
         }
-        record_run(&catalogue, entry, own.and_then(|own| own.ticket), &network, given.is_some());
+        record_run(
+            env,
+            &catalogue,
+            entry,
+            own.and_then(|own| own.ticket),
+            &network,
+            given.is_some(),
+        );
         if given.is_some() {
             // The task ends with the job's runtime.
+            let env = env.clone();
             tokio::spawn(async move {
-                until_stopped(network_id).await;
-                Context::current().control().cancel();
+                until_stopped(&env, network_id).await;
+                env.control().cancel();
             });
         }
 
@@ -282,11 +304,11 @@ impl Lan {
             sink.on_run_name(name);
         }
         let mut settings = Settings { name, durability, ..Settings::default() };
-        settings.threads = self.threads.unwrap_or(settings.threads);
+        settings.threads = self.threads.unwrap_or_else(|| env.threads());
         settings.config.audit_percent = AUDIT_PERCENT;
         settings.config.audit_seed = private_seed();
         settings.config.on_disk = disk.is_some();
         settings.disk = disk;
-        Ok(Node::launch(run.into(), network, settings, Box::new(sink)).await?)
+        Ok(Node::launch(env, run.into(), network, settings, Box::new(sink)).await?)
     }
 }

@@ -12,6 +12,7 @@ use crate::{
     backbone::missing_networks,
     cache::{Cache, SharingError},
     data::{Data, PRIVATE, Reading, Source, cache_size, listed_names},
+    env::Env,
     events::{EventSink, NoteKind, notes::note},
     model::begin_with,
     node::{
@@ -34,6 +35,7 @@ use crate::{
 /// Loads or fetches the data set and the starting model of an existing run. With a place for their `arrival`, the photos
 /// of a tuning may still be on their way afterwards.
 pub(crate) async fn load_run(
+    env: &Env,
     found: FoundRun,
     kept: Option<KeptRun>,
     given: &RunConfig,
@@ -72,37 +74,40 @@ pub(crate) async fn load_run(
             "one machine is enough for this run; this one keeps a copy, and takes over if need be",
         );
     }
-    kept.iter().flat_map(|kept| &kept.stores).for_each(|store| quick_model::restore(store, &spec));
+    kept.iter()
+        .flat_map(|kept| &kept.stores)
+        .for_each(|store| quick_model::restore(env, store, &spec));
     // Without the quick model, this machine could end without the run's result.
-    fetch_baseline(&spec, network, patience, sink).await?;
+    fetch_baseline(env, &spec, network, patience, sink).await?;
     if let Some(frozen) = spec.frozen_weights() {
         if kept.is_none() {
             fetch_weights(
+                env,
                 &run_info(&spec, network, None, None),
-                &missing_networks(frozen),
+                &missing_networks(env, frozen),
                 network,
                 patience,
                 sink,
             )
             .await;
         }
-        load_backbone(&spec, Supply::on(network, may_download), sink)?;
+        load_backbone(env, &spec, Supply::on(network, may_download), sink)?;
     }
     let info = run_info(&spec, network, None, None);
-    let data = match (own_data(&found, given, kept, network, may_download, sink)?, arrival) {
+    let data = match (own_data(env, &found, given, kept, network, may_download, sink)?, arrival) {
         (Some(data), _) => data,
         (None, Some(place)) if spec.streams_photos() => {
-            let mut arrival = Arrival::start(&spec.data, info, network);
+            let mut arrival = Arrival::start(env, &spec.data, info, network);
             let data = arrival.data(&spec.data, sink).await?;
             *place = Some(Arc::new(arrival));
             data
         }
-        (None, _) => fetch_set(&spec.data, info, network, sink).await?,
+        (None, _) => fetch_set(env, &spec.data, info, network, sink).await?,
     };
     check_classes(&spec, &data, &found)?;
     let run = Run::of(spec, data)
         .map_err(|error| JoinError::Input(format!("run {}: {error}", found.label())))?;
-    with_start_model(run, given.init.as_deref(), network, patience, sink).await
+    with_start_model(env, run, given.init.as_deref(), network, patience, sink).await
 }
 
 /// A machine may lack classes of a federated run, but cannot add any.
@@ -121,6 +126,7 @@ fn check_classes(spec: &Spec, own: &Data, found: &FoundRun) -> Result<(), JoinEr
 
 /// Gets what a node needs to keep the model of a complete run. That leaves out the data set.
 pub(crate) async fn load_for_model(
+    env: &Env,
     found: &FoundRun,
     kept: Option<&KeptRun>,
     network: &mut ffp2p_net::Config,
@@ -137,8 +143,11 @@ pub(crate) async fn load_for_model(
         sink,
         "the run is complete, so this machine takes only its model, and pauses until the next run",
     );
-    kept.iter().flat_map(|kept| &kept.stores).for_each(|store| quick_model::restore(store, &spec));
+    kept.iter()
+        .flat_map(|kept| &kept.stores)
+        .for_each(|store| quick_model::restore(env, store, &spec));
     fetch_baseline(
+        env,
         &spec,
         network,
         if kept.is_none() { Patience::WhileOffered } else { Patience::Short },
@@ -150,6 +159,7 @@ pub(crate) async fn load_for_model(
 
 /// Reads or generates a run's data set; `None` if it has to come from peers.
 fn own_data(
+    env: &Env,
     found: &FoundRun,
     given: &RunConfig,
     kept: Option<KeptRun>,
@@ -163,8 +173,8 @@ fn own_data(
         let source: Source = own.parse()?;
         let mut with = |test_share| {
             let reading = Reading { test_share, ..given.reading.clone() };
-            with_backbone(Supply::on(network, may_download), sink, |sink| {
-                pipeline::read_for(spec, &source, reading.clone(), sink)
+            with_backbone(env, Supply::on(network, may_download), sink, |sink| {
+                pipeline::read_for(env, spec, &source, reading.clone(), sink)
             })
         };
         let first = with(given.reading.test_share);
@@ -182,9 +192,9 @@ fn own_data(
         return read(own).map(Some);
     }
     if let Some(kept) = kept {
-        let local = local_data(&spec.data)?;
+        let local = local_data(env, &spec.data)?;
         // Most helpers of a tuning have only some of its photos.
-        let is_begun = || Cache::of_user().is_ok_and(|cache| cache.has_part_of(&spec.data));
+        let is_begun = || Cache::of(env).is_ok_and(|cache| cache.has_part_of(&spec.data));
         if local.is_some() || kept.data().is_none() && is_begun() {
             return Ok(local);
         }
@@ -204,6 +214,7 @@ fn own_data(
 
 /// Takes the starting model from the named file, the cache or a peer.
 async fn with_start_model(
+    env: &Env,
     run: Run,
     named: Option<&Path>,
     network: &ffp2p_net::Config,
@@ -212,10 +223,10 @@ async fn with_start_model(
 ) -> Result<Run, JoinError> {
     let blob = run.spec.start.as_ref().and_then(StartName::blob);
     let Some(blob) = blob.filter(|_| named.is_none()) else {
-        return Ok(with_local_start_model(run, named)?);
+        return Ok(with_local_start_model(env, run, named)?);
     };
     let info = run_info(&run.spec, network, None, None);
-    let file = match fetch_model(info, blob, network, patience, sink).await {
+    let file = match fetch_model(env, info, blob, network, patience, sink).await {
         Err(SharingError::GivenUp) => Err(SharingError::NoModel(blob.hash.short())),
         fetched => fetched,
     }?;

@@ -5,9 +5,10 @@ use std::time::Duration;
 use ffp2p_net::BlobSource;
 use ffp2p_proto::{Checkpoint, Role, ShardId, Snapshot};
 
-use super::{discovery::FoundRun, network::endpoint::requests, observer::Observer};
+use super::{discovery::FoundRun, observer::Observer};
 use crate::{
     backbone::missing_networks,
+    env::Env,
     events::{
         EventSink, Note,
         notes::{WaitReporter, note},
@@ -54,6 +55,7 @@ pub(crate) enum IfUnfinished {
 
 /// Joins as an observer until every shard's last checkpoint is here. The run's summary gets its accuracy.
 pub(crate) async fn from_lan(
+    env: &Env,
     run: &mut FoundRun,
     network: ffp2p_net::Config,
     if_unfinished: IfUnfinished,
@@ -62,19 +64,19 @@ pub(crate) async fn from_lan(
 ) -> Result<Model, JoinError> {
     let spec = &run.spec()?.clone();
     note(sink, Note::detail(format!("found run {}", spec.run_id().short())));
-    fetch_baseline(spec, &network, Patience::WhileOffered, sink).await?;
-    let mut has_quick = baseline_file(spec).is_some();
+    fetch_baseline(env, spec, &network, Patience::WhileOffered, sink).await?;
+    let mut has_quick = baseline_file(env, spec).is_some();
     if which == Which::Quick && has_quick {
-        return Ok(Model::baseline_of(spec)?);
+        return Ok(Model::baseline_of(env, spec)?);
     }
-    let mut observer = Observer::join(spec, Role::Observer, network).await?;
+    let mut observer = Observer::join(env, spec, Role::Observer, network).await?;
     observer.expect_quick_model(spec);
     let takes_latest = if_unfinished == IfUnfinished::TakeLatest;
     let mut wait = if_unfinished == IfUnfinished::Wait;
     let mut notes = WaitReporter::default();
     let model = loop {
         if let Some(complete) = observer.step().await? {
-            break final_model(&observer, spec, which, &complete);
+            break final_model(env, &observer, spec, which, &complete);
         }
         let snapshot = observer.snapshot();
         let missing = missing(spec, &snapshot);
@@ -85,20 +87,21 @@ pub(crate) async fn from_lan(
         // A download that has begun outlasts a gap.
         let is_fetching = observer.report_downloads(sink);
         wait |= is_fetching && is_trained;
-        has_quick = has_quick || baseline_file(spec).is_some();
+        has_quick = has_quick || baseline_file(env, spec).is_some();
         if which == Which::Quick && has_quick {
-            break Model::baseline_of(spec).map_err(JoinError::from);
+            break Model::baseline_of(env, spec).map_err(JoinError::from);
         }
         if spec.baseline().is_some() && !has_quick && observer.elapsed() > ANNOUNCE_TIMEOUT {
             let is_coming = observer.is_quick_model_in_reach();
             match which {
                 Which::Tuned if is_trained && !is_coming => {
-                    break partial_model(&mut observer, spec, which, sink).await;
+                    break partial_model(env, &mut observer, spec, which, sink).await;
                 }
                 Which::Tuned => {}
                 Which::Best if !(is_trained || takes_latest) => {}
                 _ if is_coming
-                    || if_unfinished == IfUnfinished::Wait && !requests().is_stopped(run.id) =>
+                    || if_unfinished == IfUnfinished::Wait
+                        && !env.requests().is_stopped(run.id) =>
                 {
                     notes.update(sink, Some("waiting for the quick model".to_owned()));
                     continue;
@@ -107,7 +110,7 @@ pub(crate) async fn from_lan(
             }
         }
         if observer.elapsed() > ANNOUNCE_TIMEOUT {
-            match reason_to_wait(&snapshot, run) {
+            match reason_to_wait(env, &snapshot, run) {
                 Ok(message) => notes.update(sink, wait.then_some(message)),
                 Err(error) => break Err(error),
             }
@@ -115,7 +118,7 @@ pub(crate) async fn from_lan(
         let is_tuning = which == Which::Best && spec.baseline().is_some() && !is_trained;
         if takes_latest && is_tuning && observer.elapsed() > ANNOUNCE_TIMEOUT {
             note(sink, "the tuning is not complete, so this is its quick model");
-            break Model::baseline_of(spec).map_err(JoinError::from);
+            break Model::baseline_of(env, spec).map_err(JoinError::from);
         }
         if takes_latest
             && !is_tuning
@@ -123,7 +126,7 @@ pub(crate) async fn from_lan(
             && latest_step(&observer).is_some()
             && observer.elapsed() > LISTEN_TIME
         {
-            break partial_model(&mut observer, spec, which, sink).await;
+            break partial_model(env, &mut observer, spec, which, sink).await;
         }
         if let Some(missing) = missing.filter(|_| !wait && observer.elapsed() > ANNOUNCE_TIMEOUT) {
             break Err(JoinError::Unfinished(missing));
@@ -151,14 +154,14 @@ async fn add_scores(run: &mut FoundRun, observer: &mut Observer, spec: &Spec, aw
 }
 
 /// Fails if the run was stopped.
-fn reason_to_wait(snapshot: &Snapshot, run: &FoundRun) -> Result<String, JoinError> {
+fn reason_to_wait(env: &Env, snapshot: &Snapshot, run: &FoundRun) -> Result<String, JoinError> {
     let roles: Vec<Role> = snapshot.peers.iter().map(|peer| peer.role).collect();
     let label = run.label();
     let message = if roles.contains(&Role::Worker) {
         format!("waiting for the model of run {label}")
     } else if roles.contains(&Role::Paused) {
         format!("nobody is training run {label}, because its machines are paused; waiting for them")
-    } else if requests().is_stopped(run.id) {
+    } else if env.requests().is_stopped(run.id) {
         return Err(JoinError::Unfinished(format!("run {label} was stopped; {STOPPED}")));
     } else {
         format!(
@@ -170,6 +173,7 @@ fn reason_to_wait(snapshot: &Snapshot, run: &FoundRun) -> Result<String, JoinErr
 
 /// Makes sure that the cache has the quick model of a tuning, if its spec names one.
 pub(super) async fn fetch_baseline(
+    env: &Env,
     spec: &Spec,
     network: &ffp2p_net::Config,
     patience: Patience,
@@ -179,28 +183,31 @@ pub(super) async fn fetch_baseline(
         return Ok(());
     };
     fetch_weights(
+        env,
         &run_info(spec, network, None, None),
-        &missing_networks(&baseline.file),
+        &missing_networks(env, &baseline.file),
         network,
         patience,
         sink,
     )
     .await;
-    Ok(Model::baseline_of(spec).map(drop)?)
+    Ok(Model::baseline_of(env, spec).map(drop)?)
 }
 
 fn final_model(
+    env: &Env,
     observer: &Observer,
     spec: &Spec,
     which: Which,
     complete: &[Checkpoint],
 ) -> Result<Model, JoinError> {
     let get = |shard: ShardId| observer.store().get(&complete.get(usize::from(shard.0))?.blob.hash);
-    Ok(Model::assemble(spec, spec.network.steps, observer.snapshot().provenance, which, get)?)
+    Ok(Model::assemble(env, spec, spec.network.steps, observer.snapshot().provenance, which, get)?)
 }
 
 /// The model of the latest step whose checkpoints can still be fetched.
 async fn partial_model(
+    env: &Env,
     observer: &mut Observer,
     spec: &Spec,
     which: Which,
@@ -214,7 +221,7 @@ async fn partial_model(
             let done = thousands(step);
             let steps = thousands(spec.network.steps);
             note(sink, format!("this is the model after step {done} of {steps}"));
-            return Ok(Model::assemble(spec, step, provenance, which, |shard| {
+            return Ok(Model::assemble(env, spec, step, provenance, which, |shard| {
                 found.remove(&shard)
             })?);
         }
@@ -223,7 +230,7 @@ async fn partial_model(
         let until = observer.elapsed() + NEXT_STEP_TIMEOUT;
         while latest_step(observer) <= known && observer.elapsed() < until {
             if let Some(complete) = observer.step().await? {
-                return final_model(observer, spec, which, &complete);
+                return final_model(env, observer, spec, which, &complete);
             }
         }
     }

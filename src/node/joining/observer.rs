@@ -16,6 +16,7 @@ use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
 use crate::{
     cache::sets::hash_in,
+    env::Env,
     events::{
         EventSink, MachinePace,
         progress::{Gauge, Prepared, percent_of_steps},
@@ -43,6 +44,7 @@ struct PeerAnswer {
 
 #[derive(Debug)]
 pub(crate) struct Observer {
+    env: Env,
     run: Hash,
     /// The run, once its quick model is wanted.
     tuning: Option<Box<Spec>>,
@@ -69,6 +71,7 @@ pub(crate) struct Observer {
 impl Observer {
     /// Joins the run in a role that takes no work.
     pub(crate) async fn join(
+        env: &Env,
         spec: &Spec,
         role: Role,
         mut network: ffp2p_net::Config,
@@ -78,18 +81,19 @@ impl Observer {
         let blobs: Arc<dyn BlobSource> = Arc::clone(&store) as Arc<dyn BlobSource>;
         let info = run_info(spec, &network, None, None);
         let run = network.run.insert(info).id;
-        let (net, events) = start_node(network, blobs).await.map_err(NodeError::from)?;
+        let (net, events) = start_node(env, network, blobs).await.map_err(NodeError::from)?;
         // An observer cannot audit, but a non-zero share makes it distrust unverified models.
         let config =
             Config { audit_percent: u64::from(role == Role::Observer), ..Config::default() };
         Ok(Self {
+            env: env.clone(),
             run,
             tuning: None,
             role,
             state: State::with_plan(net.id(), role, spec.run_plan(), config, Time(0)),
             names: Names::new(net.id(), name),
             job_share: JobShare::new(net.clone(), Gauge::default()),
-            downloads: Downloads::new(Visit::from_member(net.clone(), run)),
+            downloads: Downloads::new(env, Visit::from_member(net.clone(), run)),
             net,
             events,
             store,
@@ -105,11 +109,12 @@ impl Observer {
 
     /// Joins as an onlooker, and returns after listening for `time`.
     pub(crate) async fn listen(
+        env: &Env,
         spec: &Spec,
         network: ffp2p_net::Config,
         time: Duration,
     ) -> Result<Self, JoinError> {
-        let mut observer = Self::join(spec, Role::Onlooker, network).await?;
+        let mut observer = Self::join(env, spec, Role::Onlooker, network).await?;
         observer.expect_quick_model(spec);
         while observer.elapsed() < time {
             observer.step().await?;
@@ -119,7 +124,7 @@ impl Observer {
 
     /// With a late fit, the run then counts as complete only with its quick model.
     pub(crate) fn expect_quick_model(&mut self, spec: &Spec) {
-        quick_fit::expect(&mut self.state, spec, &self.store);
+        quick_fit::expect(&self.env, &mut self.state, spec, &self.store);
         self.tuning = Some(Box::new(spec.clone()));
     }
 
@@ -164,7 +169,7 @@ impl Observer {
         if let (Some(FitCommand::Adopt(blob)), Some(spec)) =
             (self.state.take_fit_command(), &self.tuning)
         {
-            self.state.on_fit(quick_fit::adopt(spec, &self.store, blob));
+            self.state.on_fit(quick_fit::adopt(&self.env, spec, &self.store, blob));
         }
         Ok(())
     }

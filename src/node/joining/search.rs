@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     data::listed_names,
+    env::Env,
     events::EventSink,
     node::{
         JoinError,
@@ -98,10 +99,11 @@ impl Discovery {
     /// What a machine would join. That is a complete run only if no other has work.
     pub(crate) fn joinable(
         &self,
+        env: &Env,
         network: &Config,
         asked: Option<&str>,
     ) -> Result<Option<Joinable>, JoinError> {
-        let mut all = Candidates::live(network, self);
+        let mut all = Candidates::live(env, network, self);
         all.narrow(asked);
         all.retain(|run| !run.facts.requests.is_stopped());
         if all.iter().any(|run| run.is_working() && !run.facts.is_demonstration) {
@@ -113,8 +115,8 @@ impl Discovery {
 }
 
 /// Listens for a few seconds. Finding no run is not an error.
-pub(crate) async fn discover_runs(network: &Config) -> Result<Discovery, JoinError> {
-    let lookout = Lookout::open(network).await?;
+pub(crate) async fn discover_runs(env: &Env, network: &Config) -> Result<Discovery, JoinError> {
+    let lookout = Lookout::open(env, network).await?;
     let around = lookout.listen(LISTEN_TIME, LISTEN_TIME).await;
     lookout.close().await;
     Ok(around)
@@ -133,12 +135,13 @@ pub(crate) async fn search(lookout: &Lookout) -> Discovery {
 
 /// A run that is asked for by name gets the whole search time, because other machines may answer long before its own.
 async fn search_for(
+    env: &Env,
     network: &Config,
     asked: Option<&str>,
     is_missing: impl Fn(&Discovery) -> bool,
 ) -> Result<Discovery, JoinError> {
     let began = Instant::now();
-    let lookout = Lookout::open(network).await?;
+    let lookout = Lookout::open(env, network).await?;
     let mut around = search(&lookout).await;
     while asked.is_some()
         && !around.is_locked_out()
@@ -154,16 +157,17 @@ async fn search_for(
 
 /// Finds the run that is meant, waits for it if it is being prepared, and points `network` at it.
 pub(crate) async fn await_run(
+    env: &Env,
     network: &mut Config,
     asked: Option<&str>,
     sink: &mut dyn EventSink,
 ) -> Result<FoundRun, JoinError> {
-    let is_missing = |around: &Discovery| matches!(around.joinable(network, asked), Ok(None));
-    let around = search_for(network, asked, is_missing).await?;
-    let run = match around.joinable(network, asked)? {
+    let is_missing = |around: &Discovery| matches!(around.joinable(env, network, asked), Ok(None));
+    let around = search_for(env, network, asked, is_missing).await?;
+    let run = match around.joinable(env, network, asked)? {
         Some(Joinable::Run(run)) => *run,
         Some(Joinable::Preparation(awaited)) => {
-            let mut follower = Follower::new(Lifecycle::for_one_run, asked, None);
+            let mut follower = Follower::new(env, Lifecycle::for_one_run, asked, None);
             follower.expect(&awaited);
             follower.next_run(network, sink).await?
         }
@@ -183,13 +187,14 @@ pub(crate) enum Joinable {
 
 /// Finds the invitation, run or preparation that is meant.
 pub(crate) async fn find_joinable(
+    env: &Env,
     network: &Config,
     asked: Option<&str>,
 ) -> Result<Joinable, JoinError> {
     let find = |around: &Discovery| match around.invitation(asked)? {
         Some(invitation) => Ok(Some(Joinable::Invitation(invitation))),
-        None => around.joinable(network, asked),
+        None => around.joinable(env, network, asked),
     };
-    let around = search_for(network, asked, |around| matches!(find(around), Ok(None))).await?;
+    let around = search_for(env, network, asked, |around| matches!(find(around), Ok(None))).await?;
     find(&around)?.ok_or_else(|| around.no_run(network, asked))
 }

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use super::{candidates::Candidates, discovery::FoundRun};
 use crate::{
     data::{Data, PRIVATE, Source, kind_of},
+    env::Env,
     node::JoinError,
     spec::{Spec, typed_settings},
     store::{
@@ -28,7 +29,7 @@ fn is_default(spec: &Spec) -> bool {
 
 /// Recent unfinished runs that this machine can train, the latest first, except stopped and replaced ones and the default
 /// run. If one is this machine's latest request among them, only that.
-pub(crate) fn resumable_runs(network: &ffp2p_net::Config) -> Vec<KeptRun> {
+pub(crate) fn resumable_runs(env: &Env, network: &ffp2p_net::Config) -> Vec<KeptRun> {
     let is_stale = |at: SystemTime| at.elapsed().is_ok_and(|age| age > MAX_AGE);
     let is_resumable = |run: &KeptRun| {
         let is_open = !run.in_use && !run.is_complete() && run.spec.is_trainable_here();
@@ -38,8 +39,8 @@ pub(crate) fn resumable_runs(network: &ffp2p_net::Config) -> Vec<KeptRun> {
             && !is_default(&run.spec)
             && !is_stale(run.last_used())
     };
-    let mut runs: Vec<_> = kept_runs().into_iter().filter(is_resumable).collect();
-    let mut all = Candidates::new(network);
+    let mut runs: Vec<_> = kept_runs(env).into_iter().filter(is_resumable).collect();
+    let mut all = Candidates::new(env, network);
     all.add_recorded();
     runs.retain(|run| !all.is_replaced(run.id()));
     all.retain(|candidate| runs.iter().any(|run| Some(run.id()) == candidate.run));
@@ -52,14 +53,14 @@ pub(crate) fn resumable_runs(network: &ffp2p_net::Config) -> Vec<KeptRun> {
 }
 
 /// The kept run with this name or id prefix.
-pub(crate) fn kept_by_name(network: &ffp2p_net::Config, asked: &str) -> Option<KeptRun> {
-    let mut all = Candidates::new(network);
+pub(crate) fn kept_by_name(env: &Env, network: &ffp2p_net::Config, asked: &str) -> Option<KeptRun> {
+    let mut all = Candidates::new(env, network);
     all.add_recorded();
-    StateDir::of_user().ok()?.run(all.select(Some(asked)).ok()??.run?)
+    StateDir::of(env).ok()?.run(all.select(Some(asked)).ok()??.run?)
 }
 
-pub(crate) fn several_unfinished(runs: &[KeptRun]) -> JoinError {
-    let list: Vec<_> = runs.iter().map(kept_as_text).collect();
+pub(crate) fn several_unfinished(env: &Env, runs: &[KeptRun]) -> JoinError {
+    let list: Vec<_> = runs.iter().map(|run| kept_as_text(env, run)).collect();
     JoinError::Several(format!(
         "nobody trains here now, but several unfinished runs are kept; resume one with --run ID, or start \
          the default run with --new:\n{}",
@@ -67,8 +68,8 @@ pub(crate) fn several_unfinished(runs: &[KeptRun]) -> JoinError {
     ))
 }
 
-pub(crate) fn as_found(run: &KeptRun) -> FoundRun {
-    FoundRun::from_spec(run.spec.clone(), run.id(), Summary::of(run))
+pub(crate) fn as_found(env: &Env, run: &KeptRun) -> FoundRun {
+    FoundRun::from_spec(run.spec.clone(), run.id(), Summary::of(env, run))
 }
 
 /// The `--test-share` that was typed for a kept run, if any.

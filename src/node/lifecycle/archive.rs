@@ -21,8 +21,9 @@ use super::{
 };
 use crate::{
     cache::models,
+    env::Env,
     model::baseline_file,
-    node::{Finished, joining::network::endpoint::requests, sharing::Spool, trainer::hashed},
+    node::{Finished, sharing::Spool, trainer::hashed},
     spec::Spec,
     store::{
         Disk, Origin,
@@ -101,8 +102,8 @@ impl Archived {
     }
 
     /// `None` unless a store has the whole model.
-    fn from_stores(entry: &Entry) -> Option<Self> {
-        let state = Catalogue::of_user().state();
+    fn from_stores(env: &Env, entry: &Entry) -> Option<Self> {
+        let state = Catalogue::of(env).state();
         entry.origins(&state).into_iter().find_map(|Origin { spec, store, .. }| {
             let listed = Disk::listed(&store, &spec)
                 .unwrap_or_else(|_| Disk::listed_while_in_use(&store, &spec));
@@ -131,6 +132,7 @@ impl Archived {
 
 #[derive(Debug)]
 pub(crate) struct Archive {
+    env: Env,
     machine: MachineId,
     books: Arc<Bookkeeper>,
     /// The latest first.
@@ -141,22 +143,31 @@ pub(crate) struct Archive {
 
 impl Archive {
     /// Has the models of the runs that this machine has helped with on such a `network`.
-    pub(crate) fn open(network: &Config, books: Arc<Bookkeeper>) -> Self {
+    pub(crate) fn open(env: &Env, network: &Config, books: Arc<Bookkeeper>) -> Self {
         books.sync();
-        let models = Mutex::new(books.helped().iter().filter_map(Archived::from_stores).collect());
-        Self { machine: network.machine.id(), books, models, refusals: Mutex::default() }
+        let models = Mutex::new(
+            books.helped().iter().filter_map(|entry| Archived::from_stores(env, entry)).collect(),
+        );
+        Self {
+            env: env.clone(),
+            machine: network.machine.id(),
+            books,
+            models,
+            refusals: Mutex::default(),
+        }
     }
 
     pub(super) fn add(&self, entry: &Entry, spec: &Spec, finished: Finished, head_start_ms: u64) {
         let Finished { checkpoints, provenance, summary } = finished;
         let ends = checkpoints.iter().map(|(end, _)| *end).collect();
-        let files = Archived::from_stores(entry).map(|stored| stored.files).unwrap_or_default();
+        let files =
+            Archived::from_stores(&self.env, entry).map(|stored| stored.files).unwrap_or_default();
         let mut new =
             Archived { files, head_start_ms, ..Archived::new(entry, spec, ends, summary) };
         if provenance.len() <= MAX_SPANS {
             new.manifest.provenance = provenance;
         }
-        let quick = baseline_file(spec).map(hashed);
+        let quick = baseline_file(&self.env, spec).map(hashed);
         new.manifest.quick = quick.as_ref().map(|(blob, _)| *blob);
         for (blob, bytes) in
             checkpoints.into_iter().map(|(end, bytes)| (end.blob, bytes)).chain(quick)
@@ -211,7 +222,7 @@ struct Shelf {
 
 impl Shelf {
     fn admits(&self, entry: &Entry) -> bool {
-        requests().admits(entry.network_id, self.archive.machine, self.peer)
+        self.archive.env.requests().admits(entry.network_id, self.archive.machine, self.peer)
     }
 
     /// The requests of a run that is no longer followed may have been forgotten, and its allow list with them.
@@ -222,14 +233,18 @@ impl Shelf {
             .runs()
             .any(|entry| entry.is_same(&model.entry) && entry.network_id == model.entry.network_id)
             && self.admits(&model.entry)
-            && !requests().is_stopped(model.entry.network_id)
+            && !self.archive.env.requests().is_stopped(model.entry.network_id)
     }
 
     fn refusal(&self, asked: Hash) -> Option<Bytes> {
         let refusals = self.archive.refusals.lock();
         let (id, why) =
             refusals.iter().find(|(id, _)| ArchiveRequest::Refusal.hash(*id) == asked)?;
-        requests().admits(*id, self.archive.machine, self.peer).then(|| why.clone().into())
+        self.archive
+            .env
+            .requests()
+            .admits(*id, self.archive.machine, self.peer)
+            .then(|| why.clone().into())
     }
 
     /// Only that of a machine that has asked for the run counts.
@@ -238,7 +253,7 @@ impl Shelf {
         for entry in
             books.followed().runs().filter(|entry| ArchiveRequest::Receipt.hash(entry.run) == sent)
         {
-            if requests().of(entry.network_id).get(&self.peer.key()).is_some() {
+            if self.archive.env.requests().of(entry.network_id).get(&self.peer.key()).is_some() {
                 books.record_delivery(entry.network_id, Delivery::Done);
             }
         }
@@ -251,17 +266,19 @@ impl Shelf {
         let line = |entry: &Entry| {
             let model =
                 models.iter().find(|model| model.entry.is_same(entry) && self.offers(model));
-            (model.is_some() || requests().is_stopped(entry.network_id)).then(|| PastRun {
-                run: entry.run,
-                network_id: entry.network_id,
-                name: entry.name.clone(),
-                age_ms: followed
-                    .age_ms(entry.stamp, now)
-                    .saturating_add(model.map_or(0, |model| model.head_start_ms)),
-                percent: model.map_or(entry.percent, |_| 100),
-                has_model: model.is_some(),
-                holders: Vec::new(),
-            })
+            (model.is_some() || self.archive.env.requests().is_stopped(entry.network_id)).then(
+                || PastRun {
+                    run: entry.run,
+                    network_id: entry.network_id,
+                    name: entry.name.clone(),
+                    age_ms: followed
+                        .age_ms(entry.stamp, now)
+                        .saturating_add(model.map_or(0, |model| model.head_start_ms)),
+                    percent: model.map_or(entry.percent, |_| 100),
+                    has_model: model.is_some(),
+                    holders: Vec::new(),
+                },
+            )
         };
         followed
             .runs()

@@ -15,7 +15,8 @@ use ffp2p_proto::{
 use parking_lot::Mutex;
 
 use crate::{
-    node::joining::network::endpoint::{is_restricted, requests},
+    env::Env,
+    node::joining::network::endpoint::is_restricted,
     store::{
         Guard,
         kept::{
@@ -33,6 +34,7 @@ const MAX_FOLLOWED: usize = 12;
 
 #[derive(Debug)]
 pub(crate) struct Bookkeeper {
+    env: Env,
     network: Config,
     access: String,
     catalogue: Catalogue,
@@ -42,11 +44,12 @@ pub(crate) struct Bookkeeper {
 }
 
 impl Bookkeeper {
-    pub(crate) fn new(network: &Config) -> Self {
+    pub(crate) fn new(env: &Env, network: &Config) -> Self {
         Self {
+            env: env.clone(),
             network: network.clone(),
             access: network.access_digest().to_string(),
-            catalogue: Catalogue::of_user(),
+            catalogue: Catalogue::of(env),
             synced: Mutex::default(),
             followed: Mutex::default(),
         }
@@ -70,7 +73,7 @@ impl Bookkeeper {
         self.followed().runs().any(|entry| {
             entry.awaited_until.is_some_and(|until| (now..=now + MAX_WAIT_MS).contains(&until))
                 && entry.role != Role::Asked
-                && !requests().is_stopped(entry.network_id)
+                && !self.env.requests().is_stopped(entry.network_id)
         })
     }
 
@@ -103,7 +106,7 @@ impl Bookkeeper {
                     .any(|store| guard.is_recorded_in(&entry.folder_in(store)))
             };
             (network.secret.is_some() || !needs(Guard::Secret))
-                && (is_restricted(network, entry.network_id) || !needs(Guard::AllowList))
+                && (is_restricted(&self.env, network, entry.network_id) || !needs(Guard::AllowList))
         };
         self.followed()
             .runs()
@@ -114,7 +117,7 @@ impl Bookkeeper {
 
     pub(crate) fn sync(&self) {
         let mut synced = self.synced.lock();
-        let state = (self.catalogue.changed(), requests().revision());
+        let state = (self.catalogue.changed(), self.env.requests().revision());
         if synced.replace(state) == Some(state) {
             return;
         }
@@ -130,13 +133,13 @@ impl Bookkeeper {
             *count <= MAX_FOLLOWED
         });
         for entry in &followed.entries {
-            requests().pin(entry.network_id);
-            self.catalogue.sync_requests(entry, requests());
+            self.env.requests().pin(entry.network_id);
+            self.catalogue.sync_requests(entry, self.env.requests());
         }
         let is_withdrawn =
-            |entry: &Entry| entry.is_disposable && requests().is_stopped(entry.network_id);
+            |entry: &Entry| entry.is_disposable && self.env.requests().is_stopped(entry.network_id);
         for entry in followed.runs().filter(|entry| is_withdrawn(entry) && !entry.data.is_empty()) {
-            HelpedRuns::of_user()
+            HelpedRuns::of(&self.env)
                 .iter()
                 .for_each(|helped| helped.erase_data(entry, &whole, |other| !is_withdrawn(other)));
             self.catalogue.amend(entry, |entry| entry.data.clear());

@@ -13,6 +13,7 @@ use super::{
     waiting::MISSING,
 };
 use crate::{
+    env::Env,
     events::{
         EventSink, Note, Topic,
         notes::{WaitReporter, note},
@@ -25,7 +26,6 @@ use crate::{
             candidates::{Candidate, Candidates, list},
             discovery::Discovery,
             model_fetching::{IfUnfinished, STOPPED, from_lan},
-            network::endpoint::requests,
             search::{SEARCH_TIMEOUT, search},
         },
     },
@@ -63,18 +63,20 @@ pub(crate) struct Query<'a> {
 }
 
 pub(crate) async fn export(
+    env: &Env,
     network: &Config,
     query: Query<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<Model, JoinError> {
-    let lookout = Lookout::open(network).await?;
-    let export = Export { network, query, lookout, began: Instant::now() };
+    let lookout = Lookout::open(env, network).await?;
+    let export = Export { env: env.clone(), network, query, lookout, began: Instant::now() };
     let model = export.run(sink).await;
     export.lookout.close().await;
     model
 }
 
 struct Export<'a> {
+    env: Env,
     network: &'a Config,
     query: Query<'a>,
     lookout: Lookout,
@@ -88,7 +90,7 @@ impl<'a> Export<'a> {
 
     async fn candidates(&self, with_archives: bool) -> Candidates<'a> {
         let past = if with_archives { past_runs(self.lookout.net()).await } else { Vec::new() };
-        let mut all = Candidates::live(self.network, &self.lookout.discovery());
+        let mut all = Candidates::live(&self.env, self.network, &self.lookout.discovery());
         all.retain(|job| !job.is_prediction());
         all.add_past(past);
         if self.query.takes_stored {
@@ -108,7 +110,7 @@ impl<'a> Export<'a> {
                 chosen = self.await_run(&chosen, sink).await?;
                 continue;
             };
-            let is_stored = is_stored_whole(&chosen);
+            let is_stored = is_stored_whole(&self.env, &chosen);
             let is_finished = is_stored || chosen.is_offered();
             let live = chosen.live.clone().filter(|live| live.is_complete() || !is_finished);
             // The scores belong to the spec of the run. A quick model has another.
@@ -118,7 +120,8 @@ impl<'a> Export<'a> {
                     let mut network = self.network.clone();
                     aim(&mut network, live.id);
                     let Query { if_unfinished, which, .. } = self.query;
-                    let fetching = from_lan(&mut live, network, if_unfinished, which, sink);
+                    let fetching =
+                        from_lan(&self.env, &mut live, network, if_unfinished, which, sink);
                     tokio::select! {
                         model = fetching => (model?, live.spec()?.clone(), live.summary),
                         next = self.until_moved(&chosen) => {
@@ -139,7 +142,9 @@ impl<'a> Export<'a> {
                     };
                     (self.query.check)(offer.spec())?;
                     (
-                        offer.fetch_model(self.lookout.net(), self.query.which, sink).await?,
+                        offer
+                            .fetch_model(&self.env, self.lookout.net(), self.query.which, sink)
+                            .await?,
                         offer.spec().clone(),
                         offer.summary(),
                     )
@@ -178,8 +183,9 @@ impl<'a> Export<'a> {
         loop {
             let all = self.candidates(true).await;
             let chosen = all.select(asked)?;
-            let is_at_hand =
-                |run: &Candidate| run.is_on_network() || run.is_working() || is_stored_whole(run);
+            let is_at_hand = |run: &Candidate| {
+                run.is_on_network() || run.is_working() || is_stored_whole(&self.env, run)
+            };
             if !chosen.as_ref().is_some_and(is_at_hand)
                 && around.locked.is_empty()
                 && self.began.elapsed() < SEARCH_TIMEOUT
@@ -223,7 +229,7 @@ impl<'a> Export<'a> {
             };
             if is_alone
                 && (self.waits() || !chosen.is_own() && !around.locked.is_empty())
-                && let Some(kept) = kept(&chosen).filter(is_old)
+                && let Some(kept) = kept(&self.env, &chosen).filter(is_old)
                 && chosen.stopped_at().is_none()
             {
                 let why = format!(
@@ -280,7 +286,7 @@ impl<'a> Export<'a> {
                 }),
             );
             sleep(if is_lost { 4 * TICK } else { TICK }).await;
-            if awaited.network_id.is_some_and(|id| requests().is_stopped(id)) {
+            if awaited.network_id.is_some_and(|id| self.env.requests().is_stopped(id)) {
                 return Err(JoinError::Unfinished(format!(
                     "{label} was stopped before its run began"
                 )));
@@ -300,11 +306,14 @@ impl<'a> Export<'a> {
                     if run.run.is_some()
                         && (run.is_on_network()
                             || run.stopped_at().is_some()
-                            || is_stored_whole(&run)) =>
+                            || is_stored_whole(&self.env, &run)) =>
                 {
                     return Ok(run);
                 }
-                Some(run) if run.is_working() || kept(&run).is_some_and(|kept| kept.in_use) => {
+                Some(run)
+                    if run.is_working()
+                        || kept(&self.env, &run).is_some_and(|kept| kept.in_use) =>
+                {
                     run.preparation
                         .iter()
                         .for_each(|found| sink.gauge().follow(found.id, found.state()));
@@ -348,7 +357,9 @@ impl<'a> Export<'a> {
             }
             match same {
                 Some(run) if run.live.is_some() => last_seen = Instant::now(),
-                Some(run) if is_lost && (run.is_offered() || is_stored_whole(&run)) => return run,
+                Some(run) if is_lost && (run.is_offered() || is_stored_whole(&self.env, &run)) => {
+                    return run;
+                }
                 _ if is_lost => last_seen = Instant::now(),
                 _ => {}
             }
@@ -376,7 +387,7 @@ impl<'a> Export<'a> {
                 None => self.refusal(around, &why),
             })
         };
-        if let Some(run) = kept(chosen) {
+        if let Some(run) = kept(&self.env, chosen) {
             if let Some(why) = objection(&run, now, which) {
                 return refuse(why);
             }
@@ -385,13 +396,14 @@ impl<'a> Export<'a> {
             } else {
                 "the latest kept run (--run takes another)"
             };
-            let message = format!("exporting {called}: {}", kept_as_text(&run));
+            let message = format!("exporting {called}: {}", kept_as_text(&self.env, &run));
             let label = format!("{}, kept on this machine", chosen.label());
-            note(sink, self.export_note(message, label, &Summary::of(&run), &run.spec));
+            note(sink, self.export_note(message, label, &Summary::of(&self.env, &run), &run.spec));
             check(&run.spec)?;
-            return Ok(assemble(&run.spec, &run.stores, now, which)?);
+            return Ok(assemble(&self.env, &run.spec, &run.stores, now, which)?);
         }
-        let Some(origin) = origins(chosen).find(|origin| now || origin.is_complete()) else {
+        let Some(origin) = origins(&self.env, chosen).find(|origin| now || origin.is_complete())
+        else {
             return refuse(format!("the model of run {} is not kept here", chosen.label()));
         };
         note(
@@ -399,7 +411,7 @@ impl<'a> Export<'a> {
             format!("exporting run {} as kept in {}", chosen.label(), shown_path(&origin.store)),
         );
         check(&origin.spec)?;
-        Ok(assemble(&origin.spec, &[origin.store], now, which)?)
+        Ok(assemble(&self.env, &origin.spec, &[origin.store], now, which)?)
     }
 }
 
@@ -410,21 +422,21 @@ fn report_replacement(old: &Candidate, new: &Candidate, sink: &mut dyn EventSink
     }
 }
 
-fn origins(run: &Candidate) -> impl Iterator<Item = Origin> {
-    run.entry.iter().flat_map(|entry| entry.origins(&Catalogue::of_user().state()))
+fn origins(env: &Env, run: &Candidate) -> impl Iterator<Item = Origin> {
+    run.entry.iter().flat_map(|entry| entry.origins(&Catalogue::of(env).state()))
 }
 
-fn is_stored_whole(run: &Candidate) -> bool {
-    match kept(run) {
+fn is_stored_whole(env: &Env, run: &Candidate) -> bool {
+    match kept(env, run) {
         Some(kept) => !kept.in_use && kept.is_complete(),
-        None => origins(run).any(|origin| origin.is_complete()),
+        None => origins(env, run).any(|origin| origin.is_complete()),
     }
 }
 
 /// The run in the default store.
-fn kept(run: &Candidate) -> Option<KeptRun> {
+fn kept(env: &Env, run: &Candidate) -> Option<KeptRun> {
     let entry = run.entry.as_ref().filter(|entry| entry.scope.storage == Storage::Default)?;
-    Catalogue::of_user().state().run(entry.run)
+    Catalogue::of(env).state().run(entry.run)
 }
 
 /// The reason not to export this kept run, if any.

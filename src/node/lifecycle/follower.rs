@@ -26,6 +26,7 @@ use super::{
     waiting::wait_in_words,
 };
 use crate::{
+    env::Env,
     events::{
         EventSink,
         notes::{WaitReporter, note},
@@ -35,14 +36,11 @@ use crate::{
         Dismissal, Finished, JoinError, OwnState,
         description::preparation::Preparation,
         features::help,
-        joining::{
-            discovery::{Discovery, FoundRun},
-            network::endpoint::requests,
-        },
+        joining::discovery::{Discovery, FoundRun},
     },
     spec::Spec,
     store::kept::catalogue::{Entry, Scope},
-    system::{context::is_paused, pool::Pool},
+    system::pool::Pool,
 };
 
 /// Loading that takes less is not watched.
@@ -65,6 +63,7 @@ pub(crate) struct Resources {
 /// The way of one machine from run to run.
 #[derive(Debug)]
 pub(crate) struct Follower {
+    env: Env,
     lifecycle: Lifecycle,
     delivery: DeliveryWatch,
     began: Instant,
@@ -92,11 +91,13 @@ pub(crate) struct Follower {
 
 impl Follower {
     pub(crate) fn new(
+        env: &Env,
         lifecycle: fn(Time) -> Lifecycle,
         asked: Option<&str>,
         resources: Option<Resources>,
     ) -> Self {
         Self {
+            env: env.clone(),
             lifecycle: lifecycle(Time(0)),
             delivery: DeliveryWatch::default(),
             began: Instant::now(),
@@ -125,7 +126,7 @@ impl Follower {
     /// Whether it may join a run that a first search has found. If not, it is on standby for it.
     pub(crate) fn takes_seat(&mut self, run: &FoundRun) -> bool {
         let holdings = Holdings { runs: &self.postponed, prefetched: self.prefetched.as_deref() };
-        let sighting = run_sighting(run, &mut self.useful_workers, self.offer, holdings);
+        let sighting = run_sighting(&self.env, run, &mut self.useful_workers, self.offer, holdings);
         sighting.is_none_or(|sighting| self.lifecycle.takes_seat(&sighting, self.now()))
     }
 
@@ -136,7 +137,7 @@ impl Follower {
     /// Takes up the runs that a restart has interrupted, when the network has no other work.
     pub(crate) fn resume_from(&mut self, scope: &Scope) {
         let Some(archive) = &self.archive else { return };
-        self.postponed = interrupted_runs(archive.books(), scope);
+        self.postponed = interrupted_runs(&self.env, archive.books(), scope);
         self.postponed.truncate(MAX_POSTPONED);
     }
 
@@ -166,7 +167,7 @@ impl Follower {
         self.lifecycle.choose(run.id, stage, self.now());
 
         self.present = Some(run.clone());
-        requests().pin(run.id);
+        self.env.requests().pin(run.id);
     }
 
     /// Learns that the inputs of this run are here.
@@ -203,7 +204,7 @@ impl Follower {
 
     /// Says why it has left an unfinished run. If its work `is_stored`, it returns later to a run that was only put off.
     pub(crate) fn moved_on(&mut self, from: &Entry, is_stored: bool) -> Option<String> {
-        let can_resume = is_stored && has_data(from);
+        let can_resume = is_stored && has_data(&self.env, from);
         let standby = self.lifecycle.standby();
         if standby == Some(from.network_id) {
             if can_resume {
@@ -216,7 +217,11 @@ impl Follower {
         }
         let next_id = self.lifecycle.run().or(standby)?;
         let next = self.latest.runs.iter().find(|run| run.id == next_id)?;
-        let is_newer = requests().of(from.network_id).is_superseded_by(&requests().of(next.id));
+        let is_newer = self
+            .env
+            .requests()
+            .of(from.network_id)
+            .is_superseded_by(&self.env.requests().of(next.id));
         let why = if is_newer {
             "its machine has asked for a newer one"
         } else {
@@ -314,7 +319,8 @@ impl Follower {
         let mut lookout = None;
         while self.lifecycle.run() == run {
             if lookout.is_some() != self.lifecycle.is_looking() {
-                lookout = lookout.is_none().then(|| Lookout::beside(net, run, is_locked));
+                lookout =
+                    lookout.is_none().then(|| Lookout::beside(&self.env, net, run, is_locked));
             }
             sleep(2 * TICK).await;
             if let Some(state) = state() {
@@ -328,12 +334,12 @@ impl Follower {
     }
 
     async fn look_out(&self, visitor: &Config) -> Result<Lookout, JoinError> {
-        Lookout::open(visitor).await.inspect(|lookout| self.attach(lookout.net()))
+        Lookout::open(&self.env, visitor).await.inspect(|lookout| self.attach(lookout.net()))
     }
 
     pub(crate) fn is_withdrawn(&self, id: Hash) -> bool {
         let is_removed = || self.archive.as_ref().is_some_and(|archive| archive.is_removed(id));
-        requests().is_stopped(id) || is_removed()
+        self.env.requests().is_stopped(id) || is_removed()
     }
 
     fn attach(&self, net: &Handle) {
@@ -352,14 +358,22 @@ impl Follower {
         let pool = Arc::new(Pool::with(resources.threads, resources.nice));
         let gauge = sink.gauge();
         let mut prefetched = None;
-        let mut helping =
-            Box::pin(help(visitor, &preparation, &pool, resources.space, &mut prefetched, sink));
+        let env = self.env.clone();
+        let mut helping = Box::pin(help(
+            &env,
+            visitor,
+            &preparation,
+            &pool,
+            resources.space,
+            &mut prefetched,
+            sink,
+        ));
         tokio::select! {
             is_over = &mut helping => match is_over {
                 true => self.lifecycle.succeeded(self.now()),
                 false => self.failed(None),
             },
-            () = self.until_next_phase(lookout, &gauge) => if !is_paused() {
+            () = self.until_next_phase(lookout, &gauge) => if !self.env.is_paused() {
                 let _ = timeout(FEATURES_GRACE, &mut helping).await;
             }
         }
@@ -389,7 +403,7 @@ impl Follower {
 
     fn observe(&mut self, lookout: Option<&Lookout>, own: OwnState) {
         self.latest = lookout.map(Lookout::discovery).unwrap_or_default();
-        let is_stopped = |id: Hash| requests().is_stopped(id);
+        let is_stopped = |id: Hash| self.env.requests().is_stopped(id);
         let own_run = self.lifecycle.run();
         let standing = if own_run.is_some_and(|id| self.is_withdrawn(id)) {
             Standing::Stopped
@@ -401,14 +415,14 @@ impl Follower {
         self.postponed.retain(|run| {
             let ends_it = |live: &FoundRun| {
                 live.id == run.id && live.is_complete()
-                    || is_corrected(run, live.id, live.summary.name.as_deref())
+                    || is_corrected(&self.env, run, live.id, live.summary.name.as_deref())
             };
             let is_removed =
                 self.archive.as_ref().is_some_and(|archive| archive.is_removed(run.id));
             !is_stopped(run.id) && !is_removed && !self.latest.runs.iter().any(ends_it)
         });
         let demand = own_run.map(|id| Demand {
-            requests: requests().of(id),
+            requests: self.env.requests().of(id),
             is_attended: lookout.is_some_and(|lookout| lookout.is_attended(id)),
             workers: own.progress.workers,
             useful_workers: self.useful_workers.get(&id).copied().unwrap_or(0),
@@ -424,16 +438,22 @@ impl Follower {
             self.latest.preparing.iter().filter(|new| is_asked(&new.name) && !is_stopped(new.id));
         let holdings = Holdings { runs: &self.postponed, prefetched: self.prefetched.as_deref() };
         let runs = self.latest.runs.iter().filter(is_wanted);
-        let runs = runs
-            .filter_map(|run| run_sighting(run, &mut self.useful_workers, self.offer, holdings));
+        let runs = runs.filter_map(|run| {
+            run_sighting(&self.env, run, &mut self.useful_workers, self.offer, holdings)
+        });
         let postponed =
             self.postponed.iter().filter(|run| live(run.id).is_none() && Some(run.id) != own_run);
-        let runs = runs.chain(postponed.map(|run| empty_sighting(run.id, Stage::Postponed)));
-        let runs = runs.chain(preparing.clone().map(preparation_sighting)).collect();
+        let runs =
+            runs.chain(postponed.map(|run| empty_sighting(&self.env, run.id, Stage::Postponed)));
+        let runs = runs
+            .chain(
+                preparing.clone().map(|preparation| preparation_sighting(&self.env, preparation)),
+            )
+            .collect();
         let view = View {
             runs,
             standing,
-            is_paused: is_paused(),
+            is_paused: self.env.is_paused(),
             demand: demand.unwrap_or_default(),
             seat: own.seat,
         };
@@ -462,7 +482,13 @@ impl Follower {
     }
 
     fn wait_in_words(&self, visitor: &Config) -> Option<String> {
-        wait_in_words(self.lifecycle.phase(), &self.latest, self.expected.as_ref(), visitor)
+        wait_in_words(
+            &self.env,
+            self.lifecycle.phase(),
+            &self.latest,
+            self.expected.as_ref(),
+            visitor,
+        )
     }
 
     fn now(&self) -> Time {

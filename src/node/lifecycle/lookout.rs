@@ -13,11 +13,14 @@ use ffp2p_proto::{Hash, NodeId, seats::Seats};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
-use crate::node::{
-    JoinError, NodeError,
-    joining::{
-        discovery::{Discovery, FoundRun},
-        network::endpoint::{requests, start_node},
+use crate::{
+    env::Env,
+    node::{
+        JoinError, NodeError,
+        joining::{
+            discovery::{Discovery, FoundRun},
+            network::endpoint::start_node,
+        },
     },
 };
 
@@ -70,6 +73,7 @@ impl Seen {
 /// It stops asking when it is dropped.
 #[derive(Debug)]
 pub(crate) struct Lookout {
+    env: Env,
     net: Handle,
     seen: Arc<Mutex<Seen>>,
     is_locked: bool,
@@ -78,19 +82,19 @@ pub(crate) struct Lookout {
 
 impl Lookout {
     /// Looks through a running node. The peers of its `own` run are not asked.
-    pub(crate) fn beside(net: &Handle, own: Option<Hash>, is_locked: bool) -> Self {
+    pub(crate) fn beside(env: &Env, net: &Handle, own: Option<Hash>, is_locked: bool) -> Self {
         let seen = Arc::default();
         let mut tasks = JoinSet::new();
         tasks.spawn(keep_asking(net.clone(), own, Arc::clone(&seen)));
-        Self { net: net.clone(), seen, is_locked, tasks }
+        Self { env: env.clone(), net: net.clone(), seen, is_locked, tasks }
     }
 
     /// Looks through a node of its own, which has no run.
-    pub(crate) async fn open(network: &Config) -> Result<Self, JoinError> {
+    pub(crate) async fn open(env: &Env, network: &Config) -> Result<Self, JoinError> {
         let config = Config { run: None, visits: true, ..network.clone() };
         let (net, mut events) =
-            start_node(config, Arc::new(NoBlobs)).await.map_err(NodeError::from)?;
-        let mut lookout = Self::beside(&net, None, network.secret.is_some());
+            start_node(env, config, Arc::new(NoBlobs)).await.map_err(NodeError::from)?;
+        let mut lookout = Self::beside(env, &net, None, network.secret.is_some());
         let seen = Arc::clone(&lookout.seen);
         lookout.tasks.spawn(async move {
             while let Some(event) = events.recv().await {
@@ -155,7 +159,7 @@ impl Lookout {
 
     /// Whether a peer that has asked for this run is in it.
     pub(crate) fn is_attended(&self, run: Hash) -> bool {
-        let requests = requests().of(run);
+        let requests = self.env.requests().of(run);
         let asks = |peer: &PeerInfo| requests.requesters().any(|key| *key == peer.machine.key());
         self.seen.lock().endpoints.iter().any(|peer| peer.runs.contains(&run) && asks(peer))
     }
@@ -180,22 +184,25 @@ impl Lookout {
             seen.mismatch.as_ref().map(|why| format!("a machine here has another version: {why}"));
         drop(seen);
         idle.sort();
-        let mut all =
-            Discovery { idle, mismatch, ..Discovery::from_answers(found, self.is_locked) };
+        let mut all = Discovery {
+            idle,
+            mismatch,
+            ..Discovery::from_answers(&self.env, found, self.is_locked)
+        };
         all.runs.iter_mut().for_each(|run| run.is_attended = self.is_attended(run.id));
-        count_crowds(&mut all.runs, &self.seen.lock().endpoints);
+        count_crowds(&self.env, &mut all.runs, &self.seen.lock().endpoints);
         all
     }
 }
 
 /// Sorts the connected processes into the members of each run and the helpers that wait.
-fn count_crowds(runs: &mut [FoundRun], endpoints: &[PeerInfo]) {
+fn count_crowds(env: &Env, runs: &mut [FoundRun], endpoints: &[PeerInfo]) {
     let unfinished = runs.iter().filter(|run| run.is_unfinished() && !run.is_demonstration());
     let unfinished = Vec::from_iter(unfinished.map(|run| run.id));
     for run in runs {
         let keeps_helpers = |other: &Hash| {
             unfinished.contains(other)
-                && !requests().of(*other).is_superseded_by(&requests().of(run.id))
+                && !env.requests().of(*other).is_superseded_by(&env.requests().of(run.id))
         };
         for peer in endpoints {
             let nodes = || peer.seats.iter().filter(|(id, _)| *id == run.id);

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     backbone::blob_of,
+    env::Env,
     events::EventSink,
     model::{Model, ModelError, Which, adopt_baseline, computed_baseline},
     node::{
@@ -134,56 +135,61 @@ impl Offer {
     /// `net` must have no run.
     pub(crate) async fn fetch_model(
         &self,
+        env: &Env,
         net: &Handle,
         which: Which,
         sink: &mut dyn EventSink,
     ) -> Result<Model, JoinError> {
-        self.assemble(&self.download(net, sink).await?, which)
+        self.assemble(env, &self.download(env, net, sink).await?, which)
     }
 
     /// The same as checkpoints, for a store.
     pub(crate) async fn fetch_checkpoints(
         &self,
+        env: &Env,
         net: &Handle,
         sink: &mut dyn EventSink,
     ) -> Result<Vec<(Checkpoint, Bytes)>, JoinError> {
-        let blobs = self.download(net, sink).await?;
-        self.assemble(&blobs, Which::Best)?;
+        let blobs = self.download(env, net, sink).await?;
+        self.assemble(env, &blobs, Which::Best)?;
         Ok(self.manifest.checkpoints.iter().copied().zip(blobs).collect())
     }
 
     async fn download(
         &self,
+        env: &Env,
         net: &Handle,
         sink: &mut dyn EventSink,
     ) -> Result<Vec<Bytes>, JoinError> {
         let visit = Visit::to_archives(net.clone());
         if let Some(baseline) =
-            self.spec.baseline().filter(|_| computed_baseline(&self.spec).is_none())
+            self.spec.baseline().filter(|_| computed_baseline(env, &self.spec).is_none())
         {
             let blob =
                 if baseline.is_late { self.manifest.quick } else { Some(blob_of(&baseline.file)) };
             let file = download_model(
+                env,
                 &visit,
                 blob.ok_or(ModelError::NoQuickModel)?,
                 Patience::WhileOffered,
                 sink,
             )
             .await?;
-            if !adopt_baseline(&self.spec, file) {
+            if !adopt_baseline(env, &self.spec, file) {
                 return Err(ModelError::NoQuickModel.into());
             }
         }
         let mut blobs = Vec::new();
         for blob in self.blobs() {
-            blobs.push(download_model(&visit, blob, Patience::WhileOffered, sink).await?);
+            blobs.push(download_model(env, &visit, blob, Patience::WhileOffered, sink).await?);
         }
         Ok(blobs)
     }
 
-    fn assemble(&self, blobs: &[Bytes], which: Which) -> Result<Model, JoinError> {
+    fn assemble(&self, env: &Env, blobs: &[Bytes], which: Which) -> Result<Model, JoinError> {
         let get = |shard: ShardId| blobs.get(usize::from(shard.0)).cloned();
         Ok(Model::assemble(
+            env,
             &self.spec,
             self.spec.network.steps,
             self.manifest.provenance.clone(),

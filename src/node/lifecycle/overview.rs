@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     data::listed_names,
+    env::Env,
     node::{
         JoinError,
         description::preparation::Preparation,
@@ -45,15 +46,19 @@ pub(crate) struct Overview {
 }
 
 /// If no job is meant, the error has the lines.
-pub(crate) async fn overview(network: &Config, asked: Option<&str>) -> Result<Overview, JoinError> {
-    let lookout = Lookout::open(network).await?;
-    let solo = Catalogue::of_user().solo_jobs(asked);
+pub(crate) async fn overview(
+    env: &Env,
+    network: &Config,
+    asked: Option<&str>,
+) -> Result<Overview, JoinError> {
+    let lookout = Lookout::open(env, network).await?;
+    let solo = Catalogue::of(env).solo_jobs(asked);
     let mut around = if solo.is_empty() {
         search(&lookout).await
     } else {
         lookout.listen(LISTEN_TIME, LISTEN_TIME).await
     };
-    let mut all = Candidates::live(network, &around);
+    let mut all = Candidates::live(env, network, &around);
     all.add_past(past_runs(lookout.net()).await);
     all.add_recorded();
     all.narrow(asked);
@@ -85,7 +90,7 @@ pub(crate) async fn overview(network: &Config, asked: Option<&str>) -> Result<Ov
     others.retain(|run| {
         is_live(run) || !run.is_working() && solo.iter().all(|job| job.run() != run.run)
     });
-    let mut lines: Vec<String> = others.iter().map(in_words).collect();
+    let mut lines: Vec<String> = others.iter().map(|run| in_words(env, run)).collect();
     let mut solo = solo.into_iter();
     let shared = chosen.and_then(|Candidate { live, preparation, .. }| {
         live.map(|run| Subject::Run(run.into())).or(preparation.map(Subject::Preparation))
@@ -111,13 +116,13 @@ pub(crate) async fn overview(network: &Config, asked: Option<&str>) -> Result<Ov
     Ok(Overview { subject, idle_helpers, declined, stopped_runs, lines })
 }
 
-fn in_words(run: &Candidate) -> String {
+fn in_words(env: &Env, run: &Candidate) -> String {
     if let Some(preparation) = &run.preparation {
         return preparation.in_words();
     }
     let label = run.label();
     let is_finished =
-        || run.entry.iter().any(|entry| entry.is_finished(&Catalogue::of_user().state()));
+        || run.entry.iter().any(|entry| entry.is_finished(&Catalogue::of(env).state()));
     match (run.stopped_at(), &run.past) {
         (Some(100), _) => {
             format!("run {label} is complete, and was stopped: it is no longer served")

@@ -13,9 +13,9 @@ use super::bookkeeper::Bookkeeper;
 use crate::{
     cache::sets::Cache,
     data::Source,
+    env::Env,
     node::{
-        description::preparation::Preparation,
-        joining::{discovery::FoundRun, network::endpoint::requests},
+        description::preparation::Preparation, joining::discovery::FoundRun,
         trainer::standard_speed,
     },
     spec::Spec,
@@ -35,39 +35,39 @@ use crate::{
 const MAX_RESUMED_AGE_MS: u64 = 4 * 24 * 3_600_000;
 
 /// The unfinished runs that a helper can resume by itself, the latest first.
-pub(super) fn interrupted_runs(books: &Bookkeeper, scope: &Scope) -> Vec<FoundRun> {
+pub(super) fn interrupted_runs(env: &Env, books: &Bookkeeper, scope: &Scope) -> Vec<FoundRun> {
     let followed = books.followed();
     let helped = books.helped();
-    let state = Catalogue::of_user().state();
+    let state = Catalogue::of(env).state();
     let is_wanted = |entry: &&Entry| {
         entry.scope.shares_store_with(scope)
             && followed.age_ms(entry.stamp, now_ms()) < MAX_RESUMED_AGE_MS
-            && requests().of(entry.network_id).requesters().next().is_some()
+            && env.requests().of(entry.network_id).requesters().next().is_some()
             && !entry.is_finished(&state)
     };
     let load = |entry: &Entry| {
         let Origin { spec, store, .. } = entry.origins(&state).pop()?;
-        quick_model::restore(&store, &spec);
+        quick_model::restore(env, &store, &spec);
         let mut summary = Summary::default();
         summary.name.clone_from(&entry.name);
         Some(FoundRun::from_spec(spec, entry.network_id, summary))
     };
     let is_current = |run: &FoundRun| {
-        !followed.runs().any(|new| is_corrected(run, new.network_id, new.name.as_deref()))
+        !followed.runs().any(|new| is_corrected(env, run, new.network_id, new.name.as_deref()))
     };
-    let runs = helped.iter().filter(is_wanted).filter(|entry| has_data(entry)).filter_map(load);
+    let runs =
+        helped.iter().filter(is_wanted).filter(|entry| has_data(env, entry)).filter_map(load);
     runs.filter(FoundRun::takes_helpers).filter(is_current).collect()
 }
 
-pub(super) fn has_data(entry: &Entry) -> bool {
-    Source::of_id(&entry.data).is_some()
-        || Cache::of_user().is_ok_and(|cache| cache.has(&entry.data))
+pub(super) fn has_data(env: &Env, entry: &Entry) -> bool {
+    Source::of_id(&entry.data).is_some() || Cache::of(env).is_ok_and(|cache| cache.has(&entry.data))
 }
 
 /// Whether its machines have since asked for this other run, under the same name.
-pub(super) fn is_corrected(run: &FoundRun, other: Hash, name: Option<&str>) -> bool {
+pub(super) fn is_corrected(env: &Env, run: &FoundRun, other: Hash, name: Option<&str>) -> bool {
     run.summary.name.as_deref() == name
-        && requests().of(run.id).is_superseded_by(&requests().of(other))
+        && env.requests().of(run.id).is_superseded_by(&env.requests().of(other))
 }
 
 pub(super) fn useful_workers(spec: &Spec) -> u16 {
@@ -94,6 +94,7 @@ pub(super) struct Holdings<'a> {
 
 /// This machine has an `offer` if it is a helper.
 pub(super) fn run_sighting(
+    env: &Env,
     run: &FoundRun,
     useful: &mut BTreeMap<Hash, u16>,
     offer: Option<(MachineKey, Offer)>,
@@ -109,7 +110,8 @@ pub(super) fn run_sighting(
     let useful_workers = *useful.entry(run.id).or_insert_with(|| useful_workers(spec));
     let seats = run.announced_seats.unwrap_or(Seats::assumed(useful_workers));
     // A machine that may have the run's only data does not queue.
-    let has_asked = offer.is_some_and(|(machine, _)| requests().of(run.id).get(&machine).is_some());
+    let has_asked =
+        offer.is_some_and(|(machine, _)| env.requests().of(run.id).get(&machine).is_some());
     let is_stored = holdings.runs.iter().any(|stored| stored.id == run.id);
     let is_needed = is_stored && !run.is_attended || holdings.prefetched == Some(&spec.data);
     let own = offer.filter(|_| !has_asked && !is_needed).map(|(_, offer)| offer);
@@ -118,7 +120,7 @@ pub(super) fn run_sighting(
         id: run.id,
         stage,
         demand: Demand {
-            requests: requests().of(run.id),
+            requests: env.requests().of(run.id),
             is_attended: run.is_attended,
             workers: run.workers(),
             useful_workers,
@@ -128,15 +130,15 @@ pub(super) fn run_sighting(
     })
 }
 
-pub(super) fn preparation_sighting(preparation: &Preparation) -> Sighting {
+pub(super) fn preparation_sighting(env: &Env, preparation: &Preparation) -> Sighting {
     let stage = if preparation.shares_photos() { Stage::SharingPhotos } else { Stage::Reading };
-    empty_sighting(preparation.id, stage)
+    empty_sighting(env, preparation.id, stage)
 }
 
 /// Of a run without workers.
-pub(super) fn empty_sighting(id: Hash, stage: Stage) -> Sighting {
+pub(super) fn empty_sighting(env: &Env, id: Hash, stage: Stage) -> Sighting {
     let demand = Demand {
-        requests: requests().of(id),
+        requests: env.requests().of(id),
         is_attended: stage != Stage::Postponed,
         ..Demand::default()
     };

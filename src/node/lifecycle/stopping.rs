@@ -10,6 +10,7 @@ use super::{
     offers::past_runs,
 };
 use crate::{
+    env::Env,
     events::{
         EventSink,
         notes::{WaitReporter, note},
@@ -19,7 +20,6 @@ use crate::{
         joining::{
             candidates::{Candidate, Candidates},
             discovery::{Discovery, FoundRun, LISTEN_TIME},
-            network::endpoint::requests,
         },
     },
     store::kept::catalogue::{Catalogue, Entry, SoloJob},
@@ -52,28 +52,29 @@ pub(crate) enum Outcome {
 
 /// Also returns the run's label.
 pub(crate) async fn stop_run(
+    env: &Env,
     visitor: &Config,
     asked: Option<&str>,
     sink: &mut dyn EventSink,
 ) -> Result<(String, Outcome), JoinError> {
-    let catalogue = Catalogue::of_user();
+    let catalogue = Catalogue::of(env);
     let solo = catalogue.solo_jobs(asked);
     if let Some(job) = solo.first().filter(|job| catalogue.is_latest(job)) {
         return Ok((job.label(), stop_solo(&catalogue, job).await));
     }
-    let lookout = Lookout::open(visitor).await?;
-    let own = find_own(&lookout, visitor, asked).await?;
+    let lookout = Lookout::open(env, visitor).await?;
+    let own = find_own(env, &lookout, visitor, asked).await?;
     if let Some(job) = solo.first().filter(|_| !own.iter().any(Candidate::is_on_network)) {
         lookout.close().await;
         return Ok((job.label(), stop_solo(&catalogue, job).await));
     }
     let chosen = own.select(asked)?.and_then(|run| Some((run.network_id?, run)));
     let (id, run) = chosen.ok_or_else(|| nothing_to_stop(&lookout.discovery()))?;
-    requests().withdraw(id, &visitor.machine);
+    env.requests().withdraw(id, &visitor.machine);
     for entry in catalogue.read().entries.iter().filter(|entry| entry.network_id == id) {
-        catalogue.sync_requests(entry, requests());
+        catalogue.sync_requests(entry, env.requests());
     }
-    let outcome = match requests().of(id).requesters().count() {
+    let outcome = match env.requests().of(id).requesters().count() {
         0 if run.is_on_network() => until_left(&run, &lookout, sink).await,
         others => {
             // Time to pass the withdrawal on.
@@ -108,17 +109,18 @@ async fn stop_solo(catalogue: &Catalogue, job: &SoloJob) -> Outcome {
 
 /// The runs that this machine can withdraw: those on the network, or else the recorded ones.
 async fn find_own<'a>(
+    env: &Env,
     lookout: &Lookout,
     visitor: &'a Config,
     asked: Option<&str>,
 ) -> Result<Candidates<'a>, JoinError> {
     let me = visitor.machine.id().key();
     let began = Instant::now();
-    let last_prediction = Catalogue::of_user().read().last_prediction;
+    let last_prediction = Catalogue::of(env).read().last_prediction;
     let locked = lookout.listen(LISTEN_TIME, LISTEN_TIME).await.locked;
     loop {
         let around = lookout.discovery();
-        let mut own = Candidates::live(visitor, &around);
+        let mut own = Candidates::live(env, visitor, &around);
         own.add_past(past_runs(lookout.net()).await);
         if asked.is_some() {
             own.include_removed();
@@ -152,13 +154,18 @@ async fn find_own<'a>(
 }
 
 /// Withdraws this machine's request for a run in its records. Returns whether one stood.
-pub(crate) fn withdraw_recorded(catalogue: &Catalogue, entry: &Entry, network: &Config) -> bool {
-    catalogue.load_requests(entry, requests());
+pub(crate) fn withdraw_recorded(
+    env: &Env,
+    catalogue: &Catalogue,
+    entry: &Entry,
+    network: &Config,
+) -> bool {
+    catalogue.load_requests(entry, env.requests());
     let me = network.machine.id().key();
-    let stood = requests().of(entry.network_id).requesters().any(|key| *key == me);
+    let stood = env.requests().of(entry.network_id).requesters().any(|key| *key == me);
     if stood {
-        requests().withdraw(entry.network_id, &network.machine);
-        catalogue.sync_requests(entry, requests());
+        env.requests().withdraw(entry.network_id, &network.machine);
+        catalogue.sync_requests(entry, env.requests());
     }
     stood
 }

@@ -3,9 +3,9 @@
 use ffp2p_net::Config;
 use ffp2p_proto::phases::Phase;
 
-use crate::node::{
-    description::preparation::Preparation,
-    joining::{discovery::Discovery, network::endpoint::requests},
+use crate::{
+    env::Env,
+    node::{description::preparation::Preparation, joining::discovery::Discovery},
 };
 
 pub(crate) const MISSING: &str =
@@ -13,12 +13,13 @@ pub(crate) const MISSING: &str =
 
 /// `None` if it does not wait in this phase. `latest` is what it sees, and `expected` the run that was last about to begin.
 pub(super) fn wait_in_words(
+    env: &Env,
     phase: Phase,
     latest: &Discovery,
     expected: Option<&Preparation>,
     visitor: &Config,
 ) -> Option<String> {
-    let is_stopped = expected.is_some_and(|expected| requests().is_stopped(expected.id));
+    let is_stopped = expected.is_some_and(|expected| env.requests().is_stopped(expected.id));
     let is_prediction_over = expected.is_some_and(|job| {
         job.is_prediction() && (is_stopped || latest.preparing.iter().all(|live| live.id != job.id))
     });

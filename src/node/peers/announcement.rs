@@ -12,11 +12,11 @@ use tokio::{
 };
 
 use crate::{
+    env::Env,
     events::progress::Gauge,
     node::{
-        description::preparation::announced_progress,
-        features::PhotoOwner,
-        joining::network::endpoint::{requests, start_node},
+        description::preparation::announced_progress, features::PhotoOwner,
+        joining::network::endpoint::start_node,
     },
 };
 
@@ -28,6 +28,7 @@ const UPDATE_INTERVAL: Duration = Duration::from_millis(500);
 /// A node without work that stands in for the one that is being prepared, at the same address.
 #[derive(Debug)]
 pub(crate) struct Announcement {
+    env: Env,
     stop: oneshot::Sender<()>,
     task: JoinHandle<()>,
     id: ffp2p_proto::Hash,
@@ -37,6 +38,7 @@ impl Announcement {
     /// With an `owner`, the node also deals out its photos. The `stamp` is that of a command that describes the run.
     /// Needs a Tokio runtime with a thread that the caller does not block.
     pub(crate) fn start(
+        env: &Env,
         network: &Config,
         run: RunInfo,
         stamp: Option<u64>,
@@ -46,7 +48,7 @@ impl Announcement {
         let id = run.id;
         gauge.set_name(run.name.clone());
         if let Some(stamp) = stamp {
-            requests().ask(id, &network.machine, stamp - 1, network.allowed.as_ref());
+            env.requests().ask(id, &network.machine, stamp - 1, network.allowed.as_ref());
         }
         let blobs: Arc<dyn BlobSource> = match owner.clone() {
             Some(owner) => owner,
@@ -54,11 +56,12 @@ impl Announcement {
         };
         let network = Config { run: Some(run), visits: true, ..network.clone() };
         let (stop, mut stopped) = oneshot::channel();
+        let of_task = env.clone();
         let task = tokio::spawn(async move {
             if timeout(DELAY, &mut stopped).await.is_ok() {
                 return;
             }
-            match start_node(network, blobs).await {
+            match start_node(&of_task, network, blobs).await {
                 Ok((net, mut events)) => {
                     let serve = async {
                         match owner {
@@ -76,17 +79,18 @@ impl Announcement {
                 Err(error) => tracing::debug!(%error, "the run is not announced"),
             }
         });
-        Self { stop, task, id }
+        Self { env: env.clone(), stop, task, id }
     }
 
     /// Calls `end_job` if `ffp2p stop` withdraws the request before the run begins.
     pub(crate) fn on_withdrawal(self, end_job: impl FnOnce() + Send + 'static) -> Self {
         let task = self.task.abort_handle();
         let id = self.id;
+        let env = self.env.clone();
         tokio::spawn(async move {
             while !task.is_finished() {
                 sleep(UPDATE_INTERVAL).await;
-                if requests().is_stopped(id) {
+                if env.requests().is_stopped(id) {
                     return end_job();
                 }
             }
@@ -95,7 +99,7 @@ impl Announcement {
     }
 
     pub(crate) fn is_withdrawn(&self) -> bool {
-        requests().is_stopped(self.id)
+        self.env.requests().is_stopped(self.id)
     }
 
     /// Ends it, and waits until it has.

@@ -11,13 +11,11 @@ use tokio::task::{JoinError, JoinSet};
 
 use super::departure::{Departure, Fits, Move, NodeStatus};
 use crate::{
-    node::{
-        description::{
-            difference::{Side, difference},
-            is_demonstration, is_id_of, is_invitation,
-            preparation::is_preparation,
-        },
-        joining::network::endpoint::requests,
+    env::Env,
+    node::description::{
+        difference::{Side, difference},
+        is_demonstration, is_id_of, is_invitation,
+        preparation::is_preparation,
     },
     spec::{ForeignSpecError, Spec},
 };
@@ -48,6 +46,7 @@ pub(crate) enum Reaction {
 
 #[derive(Debug)]
 pub(crate) struct OtherRuns {
+    env: Env,
     spec: Spec,
     about: AboutData,
     /// This run's id on the network, unless this machine has asked for it.
@@ -59,10 +58,10 @@ pub(crate) struct OtherRuns {
 
 impl OtherRuns {
     /// `spec` and `about` describe this node's run.
-    pub(crate) fn new(spec: Spec, about: AboutData, helped: Option<Hash>) -> Self {
+    pub(crate) fn new(env: &Env, spec: Spec, about: AboutData, helped: Option<Hash>) -> Self {
         let known = BTreeSet::new();
         let asked = JoinSet::new();
-        Self { spec, about, helped, known, requests: 0, asked }
+        Self { env: env.clone(), spec, about, helped, known, requests: 0, asked }
     }
 
     /// Requests another run's spec, once per run.
@@ -128,7 +127,8 @@ impl OtherRuns {
     /// disconnected; another may then be asked.
     pub(crate) fn describe(&mut self, answer: Answer) -> Option<(NodeId, String)> {
         let Answer { peer, run, version, described } = answer;
-        let is_replaced = |own| requests().of(own).is_superseded_by(&requests().of(run));
+        let is_replaced =
+            |own| self.env.requests().of(own).is_superseded_by(&self.env.requests().of(run));
         let text = match described {
             // Its owner has changed the settings on purpose.
             _ if self.helped.is_some_and(is_replaced) => return None,
@@ -191,7 +191,7 @@ mod tests {
     fn none() -> OtherRuns {
         let run = Spec::builder().check(Data::open("digits:200+20").unwrap()).unwrap();
         let about = about_data(&run);
-        OtherRuns::new(run.spec, about, None)
+        OtherRuns::new(Env::process(), run.spec, about, None)
     }
 
     fn run(number: usize) -> Hash {

@@ -28,6 +28,7 @@ use super::{fetching::fetch_set_into, incoming::Incoming};
 use crate::{
     cache::SharingError,
     data::{ArrivingContent, Data, SampleKind, kind_of, manifest::Manifest},
+    env::Env,
     events::{Event, EventSink, Note, notes::note},
 };
 
@@ -136,18 +137,20 @@ impl Drop for Arrival {
 }
 
 impl Arrival {
-    pub(crate) fn start(id: &str, run: RunInfo, network: &Config) -> Self {
+    pub(crate) fn start(env: &Env, id: &str, run: RunInfo, network: &Config) -> Self {
         let (sender, events) = mpsc::channel(MAX_EVENTS);
         let content = Arc::<Content>::default();
         content.incoming.has_readers.store(true, Relaxed);
         let filled = Arc::clone(&content);
         let id = id.to_owned();
         let network = network.clone();
+        let env = env.clone();
         let mut task = JoinSet::new();
         task.spawn(async move {
             let mut sink = |event: &Event| drop(sender.try_send(event.clone()));
             let fetched =
-                fetch_set_into(Arc::clone(&filled.incoming), &id, run, &network, &mut sink).await;
+                fetch_set_into(&env, Arc::clone(&filled.incoming), &id, run, &network, &mut sink)
+                    .await;
             filled.outcome.get_or_init(|| fetched.as_ref().cloned().map_err(ToString::to_string));
             fetched
         });

@@ -21,6 +21,7 @@ use crate::{
         Data, SampleStore, kind_of,
         manifest::{Manifest, PIECE},
     },
+    env::Env,
     events::{Event, EventSink},
 };
 
@@ -28,16 +29,18 @@ const _: () = assert!(PIECE as u64 == transfer::PIECE);
 
 /// The set from the cache, or else from peers, for which it waits without limit.
 pub(crate) async fn fetch_set(
+    env: &Env,
     id: &str,
     run: RunInfo,
     network: &Config,
     sink: &mut dyn EventSink,
 ) -> Result<Data, SharingError> {
-    fetch_set_into(Arc::default(), id, run, network, sink).await
+    fetch_set_into(env, Arc::default(), id, run, network, sink).await
 }
 
 /// The same, with the unfinished file in `incoming`.
 pub(super) async fn fetch_set_into(
+    env: &Env,
     incoming: Arc<Incoming>,
     id: &str,
     run: RunInfo,
@@ -45,11 +48,12 @@ pub(super) async fn fetch_set_into(
     sink: &mut dyn EventSink,
 ) -> Result<Data, SharingError> {
     hash_in(id).ok_or_else(|| malformed(id))?;
-    let spool = match open_spool(id, sink).await {
+    let spool = match open_spool(env, id, sink).await {
         ControlFlow::Break(data) => return Ok(data),
         ControlFlow::Continue(spool) => spool,
     };
-    let (spool, manifest) = download_set(incoming, id, spool, u64::MAX, run, network, sink).await?;
+    let (spool, manifest) =
+        download_set(env, incoming, id, spool, u64::MAX, run, network, sink).await?;
     match spool {
         Spool::Disk { file, path } => {
             // Verifying a large set takes long, and a node may be running already.
@@ -68,10 +72,11 @@ pub(super) async fn fetch_set_into(
 
 /// Fetches the set of a run that has not begun. It stays an unfinished download, which [`fetch_set`] completes. So the
 /// bound on those also removes it if the run never begins. A set of more than `space` bytes is not fetched.
-pub(crate) async fn prefetch_set(id: &str, space: u64, run: RunInfo, network: &Config) {
+pub(crate) async fn prefetch_set(env: &Env, id: &str, space: u64, run: RunInfo, network: &Config) {
     let sink = &mut |_: &Event| ();
-    if let ControlFlow::Continue(spool @ Spool::Disk { .. }) = open_spool(id, sink).await
-        && let Err(error) = download_set(Arc::default(), id, spool, space, run, network, sink).await
+    if let ControlFlow::Continue(spool @ Spool::Disk { .. }) = open_spool(env, id, sink).await
+        && let Err(error) =
+            download_set(env, Arc::default(), id, spool, space, run, network, sink).await
     {
         tracing::debug!(%error, "a set is not fetched in advance");
     }
@@ -81,11 +86,12 @@ fn malformed(id: &str) -> SharingError {
     SharingError::Malformed(id.to_owned())
 }
 
-async fn open_spool(id: &str, sink: &mut dyn EventSink) -> ControlFlow<Data, Spool> {
-    Spool::open(id, || Cache::of_user().ok()?.open(id), sink).await
+async fn open_spool(env: &Env, id: &str, sink: &mut dyn EventSink) -> ControlFlow<Data, Spool> {
+    Spool::open(env, id, || Cache::of(env).ok()?.open(id), sink).await
 }
 
 async fn download_set(
+    env: &Env,
     incoming: Arc<Incoming>,
     id: &str,
     spool: Spool,
@@ -95,9 +101,9 @@ async fn download_set(
     sink: &mut dyn EventSink,
 ) -> Result<(Spool, Manifest), SharingError> {
     let hash = hash_in(id).ok_or_else(|| malformed(id))?;
-    let visit = Visit::start_with(network, run, incoming).await?;
+    let visit = Visit::start_with(env, network, run, incoming).await?;
     let mut download =
-        Download::new(&visit, hash, Progress::new(kind_of(id), Patience::Endless, sink));
+        Download::new(env, &visit, hash, Progress::new(kind_of(id), Patience::Endless, sink));
     let manifest =
         download.index(0, |bytes| (Hash::of(bytes) == hash).then(|| Manifest::read(bytes)));
     let manifest = manifest.await?.ok_or_else(|| malformed(id))?;

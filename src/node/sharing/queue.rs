@@ -10,6 +10,7 @@ use tokio::{sync::mpsc, task::JoinSet};
 use super::{model_file::download_model, progress::Patience, visit::Visit};
 use crate::{
     cache::SharingError,
+    env::Env,
     events::{Event, EventSink},
 };
 
@@ -17,6 +18,7 @@ const MAX_REPORTS: usize = 16;
 
 #[derive(Debug)]
 pub(crate) struct Downloads {
+    env: Env,
     visit: Visit,
     /// Each with the peer that the state machine has named. The first is under way.
     queue: VecDeque<(BlobRef, NodeId)>,
@@ -26,9 +28,16 @@ pub(crate) struct Downloads {
 }
 
 impl Downloads {
-    pub(crate) fn new(visit: Visit) -> Self {
+    pub(crate) fn new(env: &Env, visit: Visit) -> Self {
         let (reporter, reports) = mpsc::channel(MAX_REPORTS);
-        Self { visit, queue: VecDeque::new(), task: JoinSet::new(), reporter, reports }
+        Self {
+            env: env.clone(),
+            visit,
+            queue: VecDeque::new(),
+            task: JoinSet::new(),
+            reporter,
+            reports,
+        }
     }
 
     pub(crate) fn add(&mut self, blob: BlobRef, from: NodeId) {
@@ -46,9 +55,10 @@ impl Downloads {
             let visit = self.visit.clone();
             let reporter = self.reporter.clone();
             let mut sink = move |event: &Event| drop(reporter.try_send(event.clone()));
+            let env = self.env.clone();
             // A further attempt resumes where this one gives up.
             self.task.spawn(async move {
-                download_model(&visit, blob, Patience::Short, &mut sink).await
+                download_model(&env, &visit, blob, Patience::Short, &mut sink).await
             });
         }
         let outcome = self.task.join_next().await?;

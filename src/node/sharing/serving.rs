@@ -26,8 +26,9 @@ use crate::{
         Data,
         manifest::{MAX_MANIFEST, PIECE},
     },
+    env::Env,
     spec::{Run, Spec},
-    system::{activity::note_transfer, context::is_paused},
+    system::activity::note_transfer,
 };
 
 /// The kinds of blob requested since these flags were last cleared.
@@ -40,6 +41,7 @@ pub(crate) struct Demand {
 
 /// The node's blob source.
 pub(crate) struct Serving {
+    env: Env,
     store: Arc<dyn BlobSource>,
     set: Option<ServedSet>,
     /// Its download, if the node has started before the end of that.
@@ -68,16 +70,31 @@ fn speed_test(hash: &Hash) -> Option<Bytes> {
 }
 
 impl Serving {
-    pub(crate) fn new(store: Arc<dyn BlobSource>, spec: &Spec, run: Option<&Run>) -> Self {
+    pub(crate) fn new(
+        env: &Env,
+        store: Arc<dyn BlobSource>,
+        spec: &Spec,
+        run: Option<&Run>,
+    ) -> Self {
         let set = run.and_then(served_set);
         let start = run
             .and_then(|run| run.start.as_ref())
             .map(|start| (Hash::of(&start.file), start.file.clone()));
-        let weights = ServedWeights::of_run(spec);
+        let weights = ServedWeights::of_run(env, spec);
         let baseline = spec.baseline().map(|baseline| blob_of(&baseline.file).hash);
         let demand = Arc::default();
         let log = Arc::default();
-        Self { store, set, arrival: Weak::new(), start, weights, baseline, demand, log }
+        Self {
+            env: env.clone(),
+            store,
+            set,
+            arrival: Weak::new(),
+            start,
+            weights,
+            baseline,
+            demand,
+            log,
+        }
     }
 
     pub(crate) fn with_arrival(self, arrival: Weak<Arrival>) -> Self {
@@ -159,7 +176,7 @@ impl BlobSource for Serving {
         let demand = if is_input { &self.demand.inputs } else { &self.demand.checkpoints };
         demand.store(true, Ordering::Relaxed);
         // The copies of a paused node are no reason to stay awake.
-        if is_input || !is_paused() {
+        if is_input || !self.env.is_paused() {
             note_transfer();
         }
         if is_set {

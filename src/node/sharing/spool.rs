@@ -17,6 +17,7 @@ use crate::{
         disk_room,
         memory::{require, zeroed},
     },
+    env::Env,
     events::{
         EventSink,
         notes::{WaitReporter, note},
@@ -38,6 +39,7 @@ pub(crate) enum Spool {
 impl Spool {
     /// The unfinished download of `id` in the cache, or else what `cached` finds: another process may be fetching it.
     pub(super) async fn open<T>(
+        env: &Env,
         id: &str,
         cached: impl Fn() -> Option<T>,
         sink: &mut dyn EventSink,
@@ -47,7 +49,7 @@ impl Spool {
             if let Some(found) = cached() {
                 return ControlFlow::Break(found);
             }
-            let path = match Cache::of_user().and_then(|cache| cache.partial_path(id)) {
+            let path = match Cache::of(env).and_then(|cache| cache.partial_path(id)) {
                 Ok(path) => path,
                 Err(error) => break error.to_string(),
             };
@@ -56,7 +58,7 @@ impl Spool {
                 .and_then(LockedFile::try_lock)
             {
                 Ok(file) => {
-                    remove_oldest_unfinished();
+                    remove_oldest_unfinished(env);
                     let spool = ControlFlow::Continue(Self::Disk { file, path });
                     return cached().map_or(spool, ControlFlow::Break);
                 }
@@ -166,8 +168,8 @@ impl Spool {
     }
 }
 
-fn remove_oldest_unfinished() {
-    let Ok(cache) = Cache::of_user() else { return };
+fn remove_oldest_unfinished(env: &Env) {
+    let Ok(cache) = Cache::of(env) else { return };
     let mut unfinished = cache.list();
     unfinished.retain(|entry| !entry.is_complete);
     unfinished.sort_by_cached_key(|entry| {

@@ -6,7 +6,7 @@ use ffp2p_net::{BlobSource, Config, Handle, RunInfo, StartError};
 use ffp2p_proto::{Hash, NodeId, requests::MachineKey};
 
 use super::incoming::Incoming;
-use crate::node::joining::network::endpoint::start_node;
+use crate::{env::Env, node::joining::network::endpoint::start_node};
 
 /// It ends when it is dropped; [`Visit::end`] also waits until it has.
 #[derive(Clone, Debug)]
@@ -19,19 +19,25 @@ pub(crate) struct Visit {
 }
 
 impl Visit {
-    pub(crate) async fn start(network: &Config, run: RunInfo) -> Result<Self, StartError> {
-        Self::start_with(network, run, Arc::default()).await
+    pub(crate) async fn start(
+        env: &Env,
+        network: &Config,
+        run: RunInfo,
+    ) -> Result<Self, StartError> {
+        Self::start_with(env, network, run, Arc::default()).await
     }
 
     /// Its download can be read from `incoming` meanwhile.
     pub(super) async fn start_with(
+        env: &Env,
         network: &Config,
         run: RunInfo,
         incoming: Arc<Incoming>,
     ) -> Result<Self, StartError> {
         let id = Some(run.id);
         let config = Config { run: Some(run), visits: true, ..network.clone() };
-        let (net, _) = start_node(config, Arc::clone(&incoming) as Arc<dyn BlobSource>).await?;
+        let (net, _) =
+            start_node(env, config, Arc::clone(&incoming) as Arc<dyn BlobSource>).await?;
         Ok(Self { net, run: id, machine: Some(network.machine.id().key()), incoming })
     }
 

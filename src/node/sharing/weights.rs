@@ -10,6 +10,7 @@ use crate::{
     backbone::{blob_of, cached_file, compact_blob, compact_file},
     cache::SharingError,
     data::BackboneId,
+    env::Env,
     events::EventSink,
     spec::Spec,
 };
@@ -17,9 +18,10 @@ use crate::{
 /// A file is read or made on the first request, because most peers never need it.
 #[derive(Debug)]
 struct ServedFile {
+    env: Env,
     hash: Hash,
     network: BackboneId,
-    read: fn(&BackboneId) -> Option<Bytes>,
+    read: fn(&Env, &BackboneId) -> Option<Bytes>,
     /// Locked meanwhile, so that requests that come together share the work.
     content: Mutex<Option<Bytes>>,
 }
@@ -28,22 +30,28 @@ struct ServedFile {
 pub(crate) struct ServedWeights(Vec<ServedFile>);
 
 impl ServedWeights {
-    pub(crate) fn of(backbone: &BackboneId) -> Self {
-        Self::from_networks(backbone.networks())
+    pub(crate) fn of(env: &Env, backbone: &BackboneId) -> Self {
+        Self::from_networks(env, backbone.networks())
     }
 
     /// Those that a run's result may need, and its quick model.
-    pub(super) fn of_run(spec: &Spec) -> Self {
+    pub(super) fn of_run(env: &Env, spec: &Spec) -> Self {
         let quick = spec.baseline().map(|baseline| baseline.file.clone());
-        Self::from_networks(spec.networks_of_result().chain(quick))
+        Self::from_networks(env, spec.networks_of_result().chain(quick))
     }
 
-    pub(crate) fn from_networks(networks: impl Iterator<Item = BackboneId>) -> Self {
+    pub(crate) fn from_networks(env: &Env, networks: impl Iterator<Item = BackboneId>) -> Self {
         let mut files = Vec::new();
         for network in networks {
             let mut add = |hash, read| {
                 let content = Mutex::default();
-                files.push(ServedFile { hash, network: network.clone(), read, content });
+                files.push(ServedFile {
+                    env: env.clone(),
+                    hash,
+                    network: network.clone(),
+                    read,
+                    content,
+                });
             };
             add(blob_of(&network).hash, cached_file);
             if let Some(blob) = compact_blob(&network) {
@@ -64,7 +72,7 @@ impl BlobSource for ServedWeights {
         let mut content = file.content.lock();
         // A missing file is not remembered: this machine may get it later.
         if content.is_none() {
-            *content = (file.read)(&file.network);
+            *content = (file.read)(&file.env, &file.network);
         }
         content.clone()
     }
@@ -72,6 +80,7 @@ impl BlobSource for ServedWeights {
 
 /// Fetches a network into the cache from the peers of `run`: in its compact form if they have that. Returns the file.
 pub(crate) async fn fetch_network(
+    env: &Env,
     run: &RunInfo,
     network: &BackboneId,
     visitor: &Config,
@@ -81,15 +90,16 @@ pub(crate) async fn fetch_network(
     if let Some(blob) = compact_blob(network) {
         let patience =
             if patience == Patience::Endless { Patience::WhileOffered } else { patience };
-        if let Ok(file) = fetch_model(run.clone(), blob, visitor, patience, sink).await {
+        if let Ok(file) = fetch_model(env, run.clone(), blob, visitor, patience, sink).await {
             return Ok(file);
         }
     }
-    fetch_model(run.clone(), blob_of(network), visitor, patience, sink).await
+    fetch_model(env, run.clone(), blob_of(network), visitor, patience, sink).await
 }
 
 /// The same for several. A failure shows when they are loaded.
 pub(crate) async fn fetch_weights(
+    env: &Env,
     run: &RunInfo,
     networks: &[BackboneId],
     visitor: &Config,
@@ -97,6 +107,6 @@ pub(crate) async fn fetch_weights(
     sink: &mut dyn EventSink,
 ) {
     for network in networks {
-        drop(fetch_network(run, network, visitor, patience, sink).await);
+        drop(fetch_network(env, run, network, visitor, patience, sink).await);
     }
 }

@@ -21,7 +21,7 @@ use ffp2p_proto::MAX_SHARDS;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{completion::CLOSE_TIMEOUT, error::NodeError};
-use crate::{system::context::Context, train::schedule::Schedule};
+use crate::{env::Env, train::schedule::Schedule};
 pub(super) use commands::{BranchEnd, Command, Merged, Reply};
 pub(super) use compute_gate::{ComputeGate, Scorer};
 pub(super) use loaded_shard::hashed;
@@ -46,6 +46,7 @@ impl Trainer {
     /// `by_chapter` it also prepares the images, so that later chapters' owners do not wait for
     /// that. Without a schedule it trains nothing.
     pub(super) fn start(
+        env: &Env,
         schedule: Option<Schedule>,
         gate: Arc<ComputeGate>,
         answers: mpsc::Sender<Vec<Reply>>,
@@ -54,9 +55,8 @@ impl Trainer {
         let (commands, queue) = sync_channel(QUEUE);
         let (end, ended) = oneshot::channel();
         let shared = Arc::clone(&gate);
-        let context = Context::current();
+        let env = env.clone();
         let work = move || {
-            context.adopt_thread();
             let gate = &shared;
             gate.pool().inside(move || {
                 let Some(schedule) = schedule else {
@@ -65,7 +65,7 @@ impl Trainer {
                 };
                 let mut worker = Worker::new(schedule, gate);
                 if worker.prepare(&answers, by_chapter) {
-                    worker.run(queue, &answers);
+                    worker.run(&env, queue, &answers);
                 }
             });
             // Fails if the node has stopped waiting.
@@ -123,7 +123,9 @@ mod tests {
         let _stall = gate.buffers();
         let (answers, _) = mpsc::channel(1);
         let schedule = Schedule::new(&run, 1).unwrap();
-        let mut trainer = Trainer::start(Some(schedule), Arc::clone(&gate), answers, true).unwrap();
+        let mut trainer =
+            Trainer::start(Env::process(), Some(schedule), Arc::clone(&gate), answers, true)
+                .unwrap();
         let runtime = tokio::runtime::Runtime::new().unwrap();
         assert!(runtime.block_on(trainer.close()).is_ok());
     }

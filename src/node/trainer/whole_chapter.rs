@@ -7,6 +7,7 @@ use ffp2p_proto::{Checkpoint, Hash};
 
 use super::{commands::BranchEnd, speed::Speed};
 use crate::{
+    env::Env,
     ff::Workers,
     train::{schedule::Schedule, sequential::Sequential},
 };
@@ -18,9 +19,9 @@ pub(super) struct ChapterTrainer {
 }
 
 impl ChapterTrainer {
-    pub(super) fn new(schedule: &Schedule) -> Option<Self> {
+    pub(super) fn new(env: &Env, schedule: &Schedule) -> Option<Self> {
         let run = schedule.run();
-        let schedule = Schedule::new(&run, 1).ok()?;
+        let schedule = Schedule::new_in(env, &run, 1).ok()?;
         Some(Self { sequential: Sequential::new(run.spec, schedule), state: Vec::new() })
     }
 

@@ -25,6 +25,7 @@ use super::{
     whole_chapter::ChapterTrainer,
 };
 use crate::{
+    env::Env,
     ff::{Activations, Fault, LayerInput, Shard, ShardState, StepReport, encode},
     spec::checkpoint,
     train::schedule::Schedule,
@@ -113,7 +114,12 @@ impl<'a> Worker<'a> {
     }
 
     /// Executes commands until either channel closes.
-    pub(super) fn run(mut self, queue: Receiver<Command>, answers: &mpsc::Sender<Vec<Reply>>) {
+    pub(super) fn run(
+        mut self,
+        env: &Env,
+        queue: Receiver<Command>,
+        answers: &mpsc::Sender<Vec<Reply>>,
+    ) {
         let mut waiting = VecDeque::new();
         let mut replies = Vec::new();
         let mut has_stepped = false;
@@ -124,7 +130,7 @@ impl<'a> Worker<'a> {
             };
             let gate = self.gate;
             let (answer, speed) = match next {
-                Ok(command) => (gate.train(|| self.answer(command)), self.speed.report()),
+                Ok(command) => (gate.train(|| self.answer(env, command)), self.speed.report()),
                 Err(RecvTimeoutError::Timeout) if !gate.may_benchmark() => (None, None),
                 Err(RecvTimeoutError::Timeout) => (None, Some(gate.train(|| self.benchmark()))),
                 Err(RecvTimeoutError::Disconnected) => return,
@@ -182,7 +188,7 @@ impl<'a> Worker<'a> {
         self.speed.benchmark(self.schedule.network(), &mut self.gate.buffers(), self.gate.pool())
     }
 
-    fn answer(&mut self, command: Command) -> Option<Reply> {
+    fn answer(&mut self, env: &Env, command: Command) -> Option<Reply> {
         let trains = matches!(
             command,
             Command::Train { .. } | Command::Refresh { .. } | Command::Chapter { .. }
@@ -211,7 +217,7 @@ impl<'a> Worker<'a> {
                 let begin = Instant::now();
                 let Self { whole, schedule, speed, gate, .. } = self;
                 if whole.is_none() {
-                    *whole = ChapterTrainer::new(schedule);
+                    *whole = ChapterTrainer::new(env, schedule);
                 }
                 let ends = whole
                     .as_mut()

@@ -4,6 +4,7 @@ use super::*;
 use crate::system::pool::Pool;
 use crate::{
     data::Data,
+    env::Env,
     ff::{FeedbackTable, Negatives},
     spec::{ActivationKind, Placement, Spec, SpecBuilder},
 };
@@ -25,7 +26,8 @@ fn with_worker(settings: &SpecBuilder, work: impl FnOnce(&mut Worker<'_>)) {
 }
 
 fn load(worker: &mut Worker<'_>, shard: ShardId, step: u64, checkpoint: Option<Bytes>) -> bool {
-    let answer = worker.answer(Command::Load { shard, load: 1, step, begin: step, checkpoint });
+    let answer = worker
+        .answer(Env::process(), Command::Load { shard, load: 1, step, begin: step, checkpoint });
     matches!(answer, Some(Reply::Loaded { ok: true, load: 1, .. }))
 }
 
@@ -36,14 +38,14 @@ fn train(worker: &mut Worker<'_>, shard: ShardId, step: u64, inputs: &[&Bytes]) 
     let feedback = None;
     let emit = true;
     let train = Command::Train { shard, load, step, inputs, feedback, emit, checkpoint };
-    worker.answer(train).unwrap()
+    worker.answer(Env::process(), train).unwrap()
 }
 
 fn refresh(worker: &mut Worker<'_>, shard: ShardId, step: u64) -> Reply {
     let load = 1;
     let inputs = Vec::new();
     let feedback = None;
-    worker.answer(Command::Refresh { shard, load, step, inputs, feedback }).unwrap()
+    worker.answer(Env::process(), Command::Refresh { shard, load, step, inputs, feedback }).unwrap()
 }
 
 #[track_caller]
@@ -132,7 +134,7 @@ fn only_the_next_step_of_the_load_is_done() {
         let shard = LOWEST;
         let load = 9;
         let other = Command::Train { shard, load, step: 1, inputs, feedback, emit, checkpoint };
-        is_refused(&worker.answer(other).unwrap(), 1);
+        is_refused(&worker.answer(Env::process(), other).unwrap(), 1);
         trained(train(worker, LOWEST, 1, &[]));
     });
 }
@@ -183,7 +185,7 @@ fn a_table_of_another_step_is_refused() {
             let emit = true;
             let checkpoint = false;
             let train = Command::Train { shard, load, step, inputs, feedback, emit, checkpoint };
-            worker.answer(train).unwrap()
+            worker.answer(Env::process(), train).unwrap()
         };
         for of in [8, 0] {
             let done = with_table(of);

@@ -24,6 +24,7 @@ use super::{
 };
 use crate::{
     backbone::feature_upload::{FileTag, tag_of},
+    env::Env,
     model::Model,
     text::{acts, folded},
 };
@@ -172,7 +173,7 @@ impl Project {
         self.before_change();
         let classes = self.marks();
         let act = Act::RemovedContributor { id: id.to_owned(), name, classes: classes.clone() };
-        record(self.path(), &act, |step| {
+        record(Env::process(), self.path(), &act, |step| {
             for file in self.files_of_record(id) {
                 atomic_file::rename(&file, step.join(file.file_name().unwrap_or_default()))?;
             }

@@ -21,6 +21,7 @@ use crate::{
         sized,
     },
     data::BackboneId,
+    env::Env,
     project::{
         adding::MAX_PHOTOS,
         classes::{Mark, SPLITS},
@@ -249,7 +250,7 @@ impl Project {
         let hash = fs::read(&own.file).map(|bytes| *blake3::hash(&bytes).as_bytes());
         fs::remove_file(&own.file).map_err(failed(&own.file))?;
         self.remove_thumbnail(photo);
-        forget_files(&hash.into_iter().collect());
+        forget_files(Env::process(), &hash.into_iter().collect());
         Ok(())
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     data::{Data, FileHash, folds},
+    env::Env,
     events::EventSink,
     model::{Model, Prediction},
     project::{
@@ -40,18 +41,19 @@ pub(super) struct Judged {
 
 /// The model and the data each have their own order of class ids.
 pub(super) fn cross_validate(
+    env: &Env,
     model: &Model,
     model_ids: &[String],
     data: &Data,
     data_ids: &[String],
     sink: &mut dyn EventSink,
 ) -> Result<Judged, ProjectError> {
-    let pool = Pool::new(Pool::default_threads(1));
+    let pool = env.pool();
     let (_, test_files) = data.files().split_at(data.train_split().count());
     if !SampleForm::of(data).has_samples_of(&model.spec.form) {
         return refused("the photos have another size than the model's; train again");
     }
-    let answers = model.test_probabilities(data, &pool)?;
+    let answers = model.test_probabilities(env, data, &pool)?;
     let mut all: BTreeMap<_, _> = test_files
         .iter()
         .zip(answers.rows())
@@ -59,7 +61,7 @@ pub(super) fn cross_validate(
         .collect();
     let mut warning = data.fold_warning().map(ToString::to_string);
     if let Some(found) = CrossValidation::new(data) {
-        for fold in judge_folds::<ProjectError>(&found.data, &found.folds, sink) {
+        for fold in judge_folds::<ProjectError>(env, &found.data, &found.folds, sink) {
             all.extend(
                 fold?.iter().map(|judged| (judged.file, answer(data_ids, &judged.prediction))),
             );
@@ -71,6 +73,7 @@ pub(super) fn cross_validate(
 
 /// Whether each photo is recognised by a model that saw none of its contributor's. `photos` has their names and hashes.
 pub(super) fn leave_contributors_out(
+    env: &Env,
     data: &Data,
     photos: &[(String, FileHash)],
     sink: &mut dyn EventSink,
@@ -87,6 +90,7 @@ pub(super) fn leave_contributors_out(
         data.files().iter().map(|file| owner_of.get(file).copied().unwrap_or(0)).collect();
     let mut is_right = BTreeMap::new();
     for fold in judge_folds::<ProjectError>(
+        env,
         &data,
         &Vec::from_iter(folds(data.train_split().labels(), &groups, MAX_FOLDS)),
         sink,

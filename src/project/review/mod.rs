@@ -21,6 +21,7 @@ use super::{
 };
 use crate::{
     data::{FileHash, Reading},
+    env::Env,
     events::{EventSink, Stage, progress::Progress},
     model::{Explanation, Model},
     train::pipeline,
@@ -163,8 +164,15 @@ impl Project {
 
     /// The training photos that are most like the explained one, as far as they can be read. Only a quick model can tell.
     pub(crate) fn nearest_photos(&self, model: &Model, explanation: &Explanation) -> Vec<String> {
-        let read =
-            |spec| pipeline::read_for(&spec, &self.source(), Reading::default(), &mut |_: &_| ());
+        let read = |spec| {
+            pipeline::read_for(
+                Env::process(),
+                &spec,
+                &self.source(),
+                Reading::default(),
+                &mut |_: &_| (),
+            )
+        };
         let Some(Ok(data)) = model.quick_spec().map(read) else { return Vec::new() };
         let photos = self.hashed_photos();
         let name = |sample: usize| {
@@ -187,20 +195,32 @@ impl Project {
         trained: &Trained,
         sink: &mut dyn EventSink,
     ) -> Result<Review, ProjectError> {
-        let progress = Progress::new(sink);
-        progress.begin(Stage::Review);
+        let progress = Progress::new(Env::process(), sink);
+        _ = progress.begin(Stage::Review);
         let model = trained.model();
         let marks = self.marks();
         let path = self.path().join(FILE);
-        let data =
-            pipeline::read_for(&model.spec, &self.source(), Reading::default(), &mut |_: &_| ())?;
+        let data = pipeline::read_for(
+            Env::process(),
+            &model.spec,
+            &self.source(),
+            Reading::default(),
+            &mut |_: &_| (),
+        )?;
         let id = |folder: &String| {
             marks.iter().find(|mark| mark.folder == *folder).map(|mark| mark.id.clone())
         };
         let ids: Vec<_> =
             data.names().iter().map(|folder| id(folder).unwrap_or_default()).collect();
         let Judged { answers, warning } = progress.with_sink(|sink| {
-            cross_validation::cross_validate(model, trained.class_ids(), &data, &ids, sink)
+            cross_validation::cross_validate(
+                Env::process(),
+                model,
+                trained.class_ids(),
+                &data,
+                &ids,
+                sink,
+            )
         })?;
         let photos = self.hashed_photos();
         let guesses = photos.iter().filter_map(|(name, file)| {
@@ -208,8 +228,9 @@ impl Project {
             Some((name.clone(), Guess { class, probability, label: 0, truth: 0 }))
         });
         let guesses = guesses.collect();
-        let unseen = progress
-            .with_sink(|sink| cross_validation::leave_contributors_out(&data, &photos, sink));
+        let unseen = progress.with_sink(|sink| {
+            cross_validation::leave_contributors_out(Env::process(), &data, &photos, sink)
+        });
         let model = model.hash().to_string();
         let review = Review { model, guesses, unseen, keeps_groups: true, warning };
         if trained.is_changed() || marks != self.marks() {

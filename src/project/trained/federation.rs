@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::examples::Examples;
 use crate::{
     backbone::{Fallback, default_weights, pooled::is_features},
+    env::Env,
     ff::Pretrained,
     project::{
         error::{ProjectError, refused},
@@ -66,7 +67,7 @@ impl Project {
         }
         let batch_size = ADAPTER_BATCH_SIZE;
         let trained = (here + counts.iter().sum::<usize>()) * 9 / 10;
-        let network = default_weights(Fallback::Refused).networks().last();
+        let network = default_weights(Env::process(), Fallback::Refused).networks().last();
         let pretrained = network
             .and_then(|weights| pretrained_of(&weights).for_tuning())
             .unwrap_or(Pretrained::DEFAULT);

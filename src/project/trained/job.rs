@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{examples::Examples, federation::Federation};
 use crate::{
+    env::Env,
     model::Model,
     project::{
         error::{ProjectError, failed, refused},
@@ -168,7 +169,7 @@ impl Project {
     pub(in crate::project) fn forget_job(&self) -> Result<(), ProjectError> {
         let folder = self.job_path();
         if let Some(tuning) = self.latest_job().and_then(|job| job.run_with_baseline()) {
-            forget_cached_models(&[tuning], &kept_runs());
+            forget_cached_models(Env::process(), &[tuning], &kept_runs(Env::process()));
         }
         // Without its note, the rest is never used.
         let _ = fs::remove_file(folder.join(NOTE));

@@ -24,13 +24,12 @@ use super::{
     error::{ProjectError, failed, refused},
     folder::Project,
 };
-use crate::{data::Reading, model::Model, system::context::Context, train::pipeline};
+use crate::{data::Reading, env::Env, model::Model, train::pipeline};
 
 const FILE: &str = "trained.json";
 
 /// Keeps a reader from writing an old model over a new one.
-#[derive(Default)]
-struct ModelLock(Mutex<()>);
+static MODEL_LOCK: Mutex<()> = Mutex::new(());
 
 /// What a model was trained on.
 #[derive(Debug, Deserialize, Serialize)]
@@ -143,8 +142,7 @@ impl Project {
     /// # Errors
     /// If it was never trained.
     pub fn trained(&self) -> Result<Trained, ProjectError> {
-        let model_lock = Context::current().state::<ModelLock>();
-        let _writing = model_lock.0.lock();
+        let _writing = MODEL_LOCK.lock();
         if !self.model_path().exists() {
             return refused("this project has no model yet; train it first");
         }
@@ -183,8 +181,13 @@ impl Project {
     fn presumed_examples(&self, model: &Model) -> Examples {
         let spec = &model.spec;
         let fits = if self.has_table() {
-            let data =
-                pipeline::read_for(spec, &self.source(), Reading::default(), &mut |_: &_| ());
+            let data = pipeline::read_for(
+                Env::process(),
+                spec,
+                &self.source(),
+                Reading::default(),
+                &mut |_: &_| (),
+            );
             data.is_ok_and(|data| data.has_id(&spec.data))
         } else {
             // Reading the photos would take too long, so only names are compared.
@@ -212,8 +215,7 @@ impl Project {
 
     /// Makes this the project's model.
     pub(super) fn adopt(&self, model: &Model, examples: Examples) -> Result<(), ProjectError> {
-        let model_lock = Context::current().state::<ModelLock>();
-        let writing = model_lock.0.lock();
+        let writing = MODEL_LOCK.lock();
         model.save(&self.model_path())?;
         let marks = examples.marks();
         self.write_record(&Record::new(model, examples, &marks))?;

@@ -9,6 +9,7 @@ use ffp2p_files::atomic_file::replace_private;
 use crate::{
     backbone::{Fallback, MIN_SIGLIP_SIDE, NetworkChoice, default_weights, pooled::Pooled},
     data::BackboneId,
+    env::Env,
     model::Model,
     project::{
         error::{ProjectError, failed},
@@ -127,14 +128,16 @@ impl Project {
             Inputs::Features if self.network() == Some(NetworkChoice::Accurate) => {
                 Some(Features::of(&siglip()))
             }
-            Inputs::Features => given.settings.features.take().or_else(|| Some(features_at_hand())),
+            Inputs::Features => {
+                given.settings.features.take().or_else(|| Some(features_at_hand(Env::process())))
+            }
         };
     }
 }
 
 /// An explicit `--features` never falls back, so ask for the ResNet if only that is cached.
-fn features_at_hand() -> Features {
-    if default_weights(Fallback::Allowed) == default_weights(Fallback::Refused) {
+fn features_at_hand(env: &Env) -> Features {
+    if default_weights(env, Fallback::Allowed) == default_weights(env, Fallback::Refused) {
         Features::for_photos()
     } else {
         Features::from("resnet18".to_owned())

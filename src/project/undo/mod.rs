@@ -24,6 +24,7 @@ use super::{
 };
 use crate::{
     data::Task,
+    env::Env,
     text::{folded, shown},
 };
 
@@ -126,7 +127,7 @@ impl Step {
     /// # Errors
     /// If the disk refuses.
     pub fn purge(&self) -> Result<(), ProjectError> {
-        purge(&self.folder)
+        purge(Env::process(), &self.folder)
     }
 
     /// False if a crash came between the note and the deletion.
@@ -149,8 +150,8 @@ fn age(id: u64) -> Duration {
 }
 
 /// Deletes a step, and the cached features and copies of its photos.
-fn purge(step: &Path) -> Result<(), ProjectError> {
-    outside::forget_photos(step);
+fn purge(env: &Env, step: &Path) -> Result<(), ProjectError> {
+    outside::forget_photos(env, step);
     discard(step)
 }
 
@@ -162,7 +163,7 @@ fn discard(step: &Path) -> Result<(), ProjectError> {
 }
 
 /// The ids and folders of the steps in `owner`, oldest first. Those beyond the limits are deleted.
-fn folders(owner: &Path) -> Vec<(u64, PathBuf)> {
+fn folders(env: &Env, owner: &Path) -> Vec<(u64, PathBuf)> {
     let folder = owner.join(FOLDER);
     let names = listed(&folder, true).into_iter();
     let mut all: Vec<_> =
@@ -171,33 +172,34 @@ fn folders(owner: &Path) -> Vec<(u64, PathBuf)> {
     let expired = all.iter().take_while(|(id, _)| age(*id) > KEPT).count();
     for (_, step) in all.drain(..expired.max(all.len().saturating_sub(MAX_UNDO_STEPS))) {
         // The next listing tries again.
-        let _ = purge(&step);
+        let _ = purge(env, &step);
     }
     all
 }
 
-fn steps(owner: &Path) -> Vec<Step> {
+fn steps(env: &Env, owner: &Path) -> Vec<Step> {
     let read = |(id, folder): (u64, PathBuf)| {
         let act = serde_json::from_slice(&fs::read(folder.join(NOTE)).ok()?).ok()?;
         Some(Step { id, folder, act }).filter(Step::is_done)
     };
-    folders(owner).into_iter().rev().filter_map(read).collect()
+    folders(env, owner).into_iter().rev().filter_map(read).collect()
 }
 
 /// Notes a step in `owner`, and then lets `change` do it. That receives the step's folder.
 pub(super) fn record(
+    env: &Env,
     owner: &Path,
     act: &Act,
     change: impl FnOnce(&Path) -> io::Result<()>,
 ) -> Result<(), ProjectError> {
-    let id = folders(owner).last().map_or(0, |(last, _)| last.saturating_add(1)).max(now());
+    let id = folders(env, owner).last().map_or(0, |(last, _)| last.saturating_add(1)).max(now());
     let folder = owner.join(FOLDER).join(id.to_string());
     let note = serde_json::json!(act);
     fs::create_dir_all(&folder)
         .and_then(|()| atomic_file::replace(&folder.join(NOTE), note.to_string().as_bytes()))
         .and_then(|()| change(&folder))
         .map_err(failed(owner))?;
-    folders(owner);
+    folders(env, owner);
     Ok(())
 }
 
@@ -205,7 +207,7 @@ impl Project {
     /// What can be undone in it, the latest first.
     #[must_use]
     pub fn steps(&self) -> Vec<Step> {
-        steps(self.path())
+        steps(Env::process(), self.path())
     }
 
     /// Deletes for good all that it keeps for undo.
@@ -214,8 +216,8 @@ impl Project {
     /// If the disk refuses.
     pub fn purge(&self) -> Result<(), ProjectError> {
         self.forget_stale_job();
-        outside::forget_photos(&self.path().join(FOLDER));
-        folders(self.path()).iter().try_for_each(|(_, step)| discard(step))
+        outside::forget_photos(Env::process(), &self.path().join(FOLDER));
+        folders(Env::process(), self.path()).iter().try_for_each(|(_, step)| discard(step))
     }
 }
 
@@ -223,7 +225,7 @@ impl Projects {
     /// The deleted projects that can be brought back, the latest first.
     #[must_use]
     pub fn steps(&self) -> Vec<Step> {
-        steps(self.path())
+        steps(Env::process(), self.path())
     }
 
     /// Deletes the deleted projects for good.
@@ -231,7 +233,7 @@ impl Projects {
     /// # Errors
     /// If the disk refuses.
     pub fn purge(&self) -> Result<(), ProjectError> {
-        folders(self.path()).iter().try_for_each(|(_, step)| discard(step))
+        folders(Env::process(), self.path()).iter().try_for_each(|(_, step)| discard(step))
     }
 
     /// Deletes a project with its photos and its model; [`Projects::undo`] brings these back. Its stored runs and the
@@ -243,7 +245,9 @@ impl Projects {
         project.pin_id()?;
         project.forget_runs_and_caches()?;
         let act = Act::RemovedProject { name: project.name().to_owned() };
-        record(self.path(), &act, |step| atomic_file::rename(project.path(), step.join(CONTENT)))
+        record(Env::process(), self.path(), &act, |step| {
+            atomic_file::rename(project.path(), step.join(CONTENT))
+        })
     }
 }
 

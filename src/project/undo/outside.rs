@@ -19,6 +19,7 @@ use crate::{
         seen,
     },
     data::FileHash,
+    env::Env,
     model::{Model, baseline_names},
     project::{
         error::{ProjectError, refused},
@@ -29,9 +30,9 @@ use crate::{
 };
 
 /// Removes the initial and quick models of these runs from the cache, unless one of the `remaining` runs needs them.
-pub(in crate::project) fn forget_cached_models(specs: &[Spec], remaining: &[KeptRun]) {
+pub(in crate::project) fn forget_cached_models(env: &Env, specs: &[Spec], remaining: &[KeptRun]) {
     let start = |spec: &Spec| Some(spec.start.as_ref()?.blob()?.hash);
-    let path = |name: Hash| model_path(&name.to_string()).ok();
+    let path = |name: Hash| model_path(env, &name.to_string()).ok();
     let needed: Vec<_> = remaining
         .iter()
         .flat_map(|run| baseline_names(&run.spec).chain(start(&run.spec)))
@@ -71,15 +72,15 @@ fn hashes(folder: &Path) -> BTreeSet<FileHash> {
 }
 
 /// Removes the features and the decoded copies of the photos below a folder from the caches.
-pub(super) fn forget_photos(folder: &Path) {
-    forget_files(&hashes(folder));
+pub(super) fn forget_photos(env: &Env, folder: &Path) {
+    forget_files(env, &hashes(folder));
 }
 
-pub(in crate::project) fn forget_files(photos: &BTreeSet<FileHash>) {
+pub(in crate::project) fn forget_files(env: &Env, photos: &BTreeSet<FileHash>) {
     if !photos.is_empty() {
-        backbone::forget_photos(photos);
-        forget_sets(photos, &[]);
-        PreviewCache::forget(photos);
+        backbone::forget_photos(env, photos);
+        forget_sets(env, photos, &[]);
+        PreviewCache::forget(env, photos);
     }
 }
 
@@ -110,7 +111,8 @@ impl Project {
 
     /// Tells its runs where their data lie after a rename.
     pub(in crate::project) fn hand_runs_to(&self, renamed: &Self) {
-        let (Ok(state), Some(source)) = (StateDir::of_user(), renamed.source().anywhere()) else {
+        let (Ok(state), Some(source)) = (StateDir::of(Env::process()), renamed.source().anywhere())
+        else {
             return;
         };
         let runs = state.runs();
@@ -126,7 +128,10 @@ impl Project {
         let current = self.text_encoding().map(|(encoder, _)| encoder);
         let used = specs.iter().filter_map(|spec| spec.form.text_encoder());
         for encoder in used.chain(&current) {
-            for cache in [FeatureCache::of_user(encoder), FeatureCache::of_helpers(encoder)] {
+            for cache in [
+                FeatureCache::of_own(Env::process(), encoder),
+                FeatureCache::of_helpers(Env::process(), encoder),
+            ] {
                 // `ffp2p forget` finds it too.
                 drop(cache.and_then(|mut cache| cache.clear()));
             }
@@ -134,7 +139,7 @@ impl Project {
     }
 
     pub(super) fn forget_runs_and_caches(&self) -> Result<(), ProjectError> {
-        let state = StateDir::of_user().ok();
+        let state = StateDir::of(Env::process()).ok();
         let all = state.as_ref().map(StateDir::runs).unwrap_or_default();
         let runs = self.own_runs(&all);
         if let Some(run) = runs.iter().find(|run| run.in_use) {
@@ -149,12 +154,12 @@ impl Project {
             removed.or_else(|error| refused(error.to_string()))?;
         }
         let remaining = state.as_ref().map(StateDir::runs).unwrap_or_default();
-        forget_cached_models(&specs, &remaining);
-        forget_photos(self.path());
+        forget_cached_models(Env::process(), &specs, &remaining);
+        forget_photos(Env::process(), self.path());
         self.forget_texts(&specs);
         let sets: Vec<_> = specs.into_iter().map(|spec| spec.data).collect();
-        sets.iter().for_each(|id| seen::forget(id));
-        forget_sets(&BTreeSet::new(), &sets);
+        sets.iter().for_each(|id| seen::forget(Env::process(), id));
+        forget_sets(Env::process(), &BTreeSet::new(), &sets);
         Ok(())
     }
 }

@@ -1,7 +1,10 @@
 //! Undo on a real disk.
 
 use super::*;
-use crate::project::tests::{counts, empty, fill, png};
+use crate::{
+    env::Env,
+    project::tests::{counts, empty, fill, png},
+};
 
 fn data_id(project: &Project) -> String {
     project.source().open().unwrap().id().to_owned()
@@ -78,8 +81,9 @@ fn a_deletion_that_was_cut_short_loses_nothing() {
     fs::create_dir_all(&test).unwrap();
     fs::write(test.join("held.png"), png(1)).unwrap();
     let act = Act::RemovedClass { class };
-    record(project.path(), &act, |step| fs::rename(&test, step.join("test"))).unwrap();
-    record(project.path(), &act, |_| Ok(())).unwrap();
+    record(Env::process(), project.path(), &act, |step| fs::rename(&test, step.join("test")))
+        .unwrap();
+    record(Env::process(), project.path(), &act, |_| Ok(())).unwrap();
     assert_eq!(project.steps().len(), 1, "a note alone is no step");
     project.undo().unwrap();
     assert_eq!(counts(&project), ["cat 9"]);

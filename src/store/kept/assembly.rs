@@ -9,6 +9,7 @@ use ffp2p_proto::{Checkpoint, NodeId, ShardId, Span};
 
 use super::{KeptError, choice::choose_run};
 use crate::{
+    env::Env,
     model::{Model, ModelError, Which},
     spec::{Spec, checkpoint::NO_NODE},
     store::{Disk, StoreError, quick_model, read_blob},
@@ -35,30 +36,32 @@ const MAX_TRIES: usize = 20;
 
 /// Assembles the final model, or with `now` the latest complete step. One replica of each shard is read.
 pub(crate) fn assemble(
+    env: &Env,
     spec: &Spec,
     stores: &[PathBuf],
     now: bool,
     which: Which,
 ) -> Result<Model, KeptError> {
-    stores.iter().for_each(|store| quick_model::restore(store, spec));
+    stores.iter().for_each(|store| quick_model::restore(env, store, spec));
     let has_quick = spec.baseline().is_some();
     if has_quick && which == Which::Quick {
-        return Ok(Model::baseline_of(spec)?);
+        return Ok(Model::baseline_of(env, spec)?);
     }
-    let mut found = assemble_once(spec, stores, now, which);
+    let mut found = assemble_once(env, spec, stores, now, which);
     for _ in 1..MAX_TRIES {
         if !now || !matches!(found, Err(KeptError::Model(ModelError::Missing { .. }))) {
             break;
         }
         found = match has_quick && which == Which::Best {
-            true => Ok(Model::baseline_of(spec)?),
-            false => assemble_once(spec, stores, now, which),
+            true => Ok(Model::baseline_of(env, spec)?),
+            false => assemble_once(env, spec, stores, now, which),
         };
     }
     found
 }
 
 fn assemble_once(
+    env: &Env,
     spec: &Spec,
     stores: &[PathBuf],
     now: bool,
@@ -105,7 +108,7 @@ fn assemble_once(
     let provenance = trained.into_iter().map(span).collect();
     // If no step is complete, the error must name the shard that is really missing.
     let get = |shard| blobs.remove(&shard).or_else(|| at(shard, step));
-    Ok(Model::assemble(spec, step, provenance, which, get)?)
+    Ok(Model::assemble(env, spec, step, provenance, which, get)?)
 }
 
 /// `done` has the steps of each shard.

@@ -14,6 +14,7 @@ use crate::{
         models::{model_path, remove_if_ours},
         owned_files::{self, OwnedFiles},
     },
+    env::Env,
     store::{
         StoreError,
         files::{io, lock_store},
@@ -25,13 +26,14 @@ pub(crate) const MAX_RUNS: usize = 10;
 /// The files of other people's runs on this machine.
 #[derive(Debug)]
 pub(crate) struct HelpedRuns {
+    env: Env,
     catalogue: Catalogue,
     cache: Cache,
 }
 
 impl HelpedRuns {
-    pub(crate) fn of_user() -> Option<Self> {
-        Some(Self { catalogue: Catalogue::of_user(), cache: Cache::of_user().ok()? })
+    pub(crate) fn of(env: &Env) -> Option<Self> {
+        Some(Self { env: env.clone(), catalogue: Catalogue::of(env), cache: Cache::of(env).ok()? })
     }
 
     /// Deletes until the runs other than `current` take at most `room` bytes, the oldest first. Data sets go before any
@@ -41,7 +43,7 @@ impl HelpedRuns {
         let mut kept = Vec::new();
         let mut removed = Vec::new();
         for entry in index.runs().filter(|entry| entry.is_disposable && !entry.is_same(current)) {
-            let models = models(entry).filter_map(|path| fs::metadata(path).ok());
+            let models = models(&self.env, entry).filter_map(|path| fs::metadata(path).ok());
             let bytes = self.store(entry).map_or(0, |files| files.bytes())
                 + models.map(|file| file.len()).sum::<u64>();
             if kept.len() + 1 < MAX_RUNS && bytes <= room || !self.remove(entry) {
@@ -84,7 +86,8 @@ impl HelpedRuns {
     pub(crate) fn erase_inputs(&self, entry: &Entry) {
         let index = self.catalogue.read();
         self.erase_data(entry, &index, |_| true);
-        let needed: Vec<_> = others(&index, entry).flat_map(models).collect();
+        let needed: Vec<_> =
+            others(&index, entry).flat_map(|entry| models(&self.env, entry)).collect();
         // A run in another store may still be training.
         let has_ended =
             entry.scope.storage == Storage::Default || entry.is_finished(&self.catalogue.state());
@@ -92,7 +95,9 @@ impl HelpedRuns {
             .models
             .iter()
             .filter(|name| entry.is_disposable || has_ended && entry.is_of_quick_model(name));
-        for path in unused.filter_map(|name| path_of(name)).filter(|path| !needed.contains(path)) {
+        for path in
+            unused.filter_map(|name| path_of(&self.env, name)).filter(|path| !needed.contains(path))
+        {
             log_failure(remove_if_ours(&path));
         }
     }
@@ -143,12 +148,12 @@ impl HelpedRuns {
     }
 }
 
-fn models(entry: &Entry) -> impl Iterator<Item = PathBuf> {
-    entry.models.iter().filter_map(|name| path_of(name))
+fn models(env: &Env, entry: &Entry) -> impl Iterator<Item = PathBuf> {
+    entry.models.iter().filter_map(|name| path_of(env, name))
 }
 
-fn path_of(model: &str) -> Option<PathBuf> {
-    ffp2p_proto::Hash::from_hex(model).and_then(|_| model_path(model).ok())
+fn path_of(env: &Env, model: &str) -> Option<PathBuf> {
+    ffp2p_proto::Hash::from_hex(model).and_then(|_| model_path(env, model).ok())
 }
 
 fn others<'a>(index: &'a Index, entry: &Entry) -> impl Iterator<Item = &'a Entry> {
@@ -177,6 +182,7 @@ mod tests {
     fn help(folder: &Path, store: Option<&Path>, count: usize) -> (HelpedRuns, Vec<Entry>) {
         let state = StateDir::at(folder.join("runs"));
         let helped = HelpedRuns {
+            env: Env::process().clone(),
             catalogue: Catalogue::beside(&state),
             cache: Cache::at(folder.join("data")),
         };

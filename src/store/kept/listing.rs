@@ -6,14 +6,15 @@ use super::{
     KeptError, catalogue::Role, choice::check_id_prefix, requests::is_stopped, summary::Summary,
 };
 use crate::{
+    env::Env,
     events::reports::Report,
     store::{Disk, KeptRun, StateDir, other_version},
     text::{duration, megabytes},
 };
 
 /// Empty if the user has no home folder.
-pub(crate) fn kept_runs() -> Vec<KeptRun> {
-    StateDir::of_user().map(|state| state.runs()).unwrap_or_default()
+pub(crate) fn kept_runs(env: &Env) -> Vec<KeptRun> {
+    StateDir::of(env).map(|state| state.runs()).unwrap_or_default()
 }
 
 /// The only run with this id prefix.
@@ -51,7 +52,7 @@ pub(crate) fn age(run: &KeptRun) -> Option<u64> {
     (run.changed != SystemTime::UNIX_EPOCH).then_some(age)
 }
 
-pub(crate) fn kept_as_json(run: &KeptRun, role: Role) -> String {
+pub(crate) fn kept_as_json(env: &Env, run: &KeptRun, role: Role) -> String {
     let report = Report::Kept {
         run: run.id().to_string(),
         data: run.spec.data.clone(),
@@ -65,12 +66,12 @@ pub(crate) fn kept_as_json(run: &KeptRun, role: Role) -> String {
         bytes: run.bytes,
         seconds_old: age(run),
         folder: run.folder.display().to_string(),
-        facts: Summary::of(run).facts(Some(&run.spec)),
+        facts: Summary::of(env, run).facts(Some(&run.spec)),
     };
     report.to_json()
 }
 
-pub(crate) fn kept_as_text(run: &KeptRun) -> String {
+pub(crate) fn kept_as_text(env: &Env, run: &KeptRun) -> String {
     let progress = match (run.in_use, run.is_complete()) {
         (true, _) => "in use".to_owned(),
         (false, true) if is_stopped(run) => "complete, and withdrawn".to_owned(),
@@ -87,7 +88,7 @@ pub(crate) fn kept_as_text(run: &KeptRun) -> String {
     let data = format!("{:.30}  {}", run.spec.data, run.spec.network.layers);
     let id = run.id().short();
     let size = megabytes(run.bytes);
-    let summary = Summary::of(run);
+    let summary = Summary::of(env, run);
     let name = summary.name.as_ref().map_or_else(String::new, |name| format!("  {name}"));
     let facts = summary.in_words(&run.spec);
     format!("{id}{name}  {data}  {facts}; {progress}, {size}, {old}, in {}", run.folder.display())

@@ -5,6 +5,7 @@
 use std::path::Path;
 
 use crate::{
+    env::Env,
     events::{EventSink, notes::note},
     spec::Spec,
     store::{Disk, Durability, StateDir, StoreError, StoreUser},
@@ -25,6 +26,7 @@ pub(crate) struct OpenStore {
 /// # Errors
 /// If the folder that the user named cannot be used.
 pub(crate) fn open_store(
+    env: &Env,
     store: Option<&Path>,
     spec: &Spec,
     user: StoreUser,
@@ -32,9 +34,9 @@ pub(crate) fn open_store(
 ) -> Result<OpenStore, StoreError> {
     let (disk, durability) = match store {
         Some(none) if none == Path::new(NONE) => (None, Durability::None),
-        Some(folder) => (Some(Disk::open(folder, spec)?), Durability::Required),
+        Some(folder) => (Some(Disk::open_in(env, folder, spec)?), Durability::Required),
         None => {
-            let opened = StateDir::of_user().and_then(|state| state.claim(spec, user));
+            let opened = StateDir::of(env).and_then(|state| state.claim_in(env, spec, user));
             let opened = opened.map_err(|error| {
                 note(sink, format!("nothing is kept on disk: {error}"));
             });

@@ -9,6 +9,7 @@ use serde_json::json;
 
 use crate::{
     data::listed_names,
+    env::Env,
     events::{Event, EventSink, Note, log_file, report_parts::RunFacts},
     ff::MetricValues,
     model::{
@@ -49,8 +50,8 @@ impl Summary {
     }
 
     /// The summary of a run in the user's folder.
-    pub(crate) fn of(run: &KeptRun) -> Self {
-        let runs = StateDir::of_user().ok();
+    pub(crate) fn of(env: &Env, run: &KeptRun) -> Self {
+        let runs = StateDir::of(env).ok();
         runs.and_then(|runs| Self::stored(&runs, &run.id().to_string())).unwrap_or_else(|| {
             let mut summary = Self::default();
             let log = run

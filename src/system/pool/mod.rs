@@ -4,12 +4,9 @@
 
 mod priority;
 
-use std::num::NonZeroUsize;
-
 use rayon::iter::{IntoParallelRefIterator as _, ParallelIterator as _};
 
 use self::priority::{give_way, lower_priority};
-use super::context::Context;
 use crate::ff::{Mark, Task, Workers};
 
 /// A pool of training threads.
@@ -35,13 +32,9 @@ impl Pool {
         if threads <= 1 {
             return Self { threads: None, nice };
         }
-        let context = Context::current();
         let builder = rayon::ThreadPoolBuilder::new()
             .num_threads(threads)
-            .start_handler(move |_| {
-                context.adopt_thread();
-                lower_priority(nice);
-            })
+            .start_handler(move |_| lower_priority(nice))
             .thread_name(|n| format!("train-{n}"));
         match builder.build() {
             Ok(pool) => Self { threads: Some(pool), nice },
@@ -57,11 +50,11 @@ impl Pool {
         if !self.nice {
             return work();
         }
-        let context = Context::current();
+
         // Use a new thread, because a lowered priority cannot be raised again.
         let work = || {
             lower_priority(true);
-            context.enter(work)
+            work()
         };
         let ended = std::thread::scope(|scope| scope.spawn(work).join());
         ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
@@ -85,14 +78,6 @@ impl Pool {
             Some(pool) => pool.install(|| items.par_iter().map(&work).collect()),
             None => items.iter().map(work).collect(),
         }
-    }
-
-    /// The number of cores, divided among `nodes` nodes.
-    #[must_use]
-    pub fn default_threads(nodes: usize) -> usize {
-        let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
-        let allowed = Context::current().max_threads().unwrap_or(cores);
-        (cores.min(allowed) / nodes.max(1)).max(1)
     }
 }
 

@@ -23,6 +23,7 @@ use std::path::PathBuf;
 use crate::{
     backbone::FeaturesError,
     data::{DataError, Reading, Source},
+    env::Cancelled,
     model::ModelError,
     spec::{SpecBuilder, SpecError},
     text::{megabytes, shown, shown_path},
@@ -41,7 +42,7 @@ pub use crate::compat::spec_args::SpecArgs;
 pub enum SpecArgsError {
     /// The data set cannot be opened.
     #[error(transparent)]
-    Data(#[from] DataError),
+    Data(DataError),
     /// The features of the photos cannot be computed.
     #[error(transparent)]
     Features(FeaturesError),
@@ -74,6 +75,26 @@ pub enum SpecArgsError {
         /// The problem.
         reason: String,
     },
+}
+
+impl SpecArgsError {
+    /// Whether the job was cancelled. No fallback may accept such an error.
+    pub(crate) fn is_cancelled(&self) -> bool {
+        matches!(self, Self::Features(error) if error.is_cancelled())
+            || matches!(self, Self::Data(error) if error.is_cancelled())
+    }
+}
+
+impl From<Cancelled> for SpecArgsError {
+    fn from(cancelled: Cancelled) -> Self {
+        Self::Features(cancelled.into())
+    }
+}
+
+impl From<DataError> for SpecArgsError {
+    fn from(error: DataError) -> Self {
+        FeaturesError::from(error).into()
+    }
 }
 
 impl From<FeaturesError> for SpecArgsError {

@@ -6,6 +6,7 @@ use super::{tests::parse, *};
 use crate::{
     backbone::{PROJECT_SETTINGS, PixelCause, pixel_causes, stronger_default},
     data::{BackboneId, Data, Source},
+    env::Env,
     ff::{Key, Pretrained, Purpose},
     spec::Problem,
 };
@@ -127,7 +128,8 @@ fn a_resolution_is_among_the_settings_only_if_it_is_unusual() {
     let folder = tempfile::tempdir().unwrap();
     let photos = pictures(folder.path(), 48, |_, _, tone| tone);
     assert_eq!(causes("", &photos), []);
-    let weights = crate::backbone::default_weights(crate::backbone::Fallback::Refused);
+    let weights =
+        crate::backbone::default_weights(Env::process(), crate::backbone::Fallback::Refused);
     for (flags, recorded) in [("", None), ("resolution=84", None), ("resolution=140", Some(140))] {
         let id = crate::backbone::framed(&weights, &given(flags).settings, &photos);
         let width = crate::spec::feature_count(&id);

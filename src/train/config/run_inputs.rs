@@ -12,6 +12,7 @@ use crate::{
         models::{keep_model, kept_model},
     },
     data::{Data, DataError, Source},
+    env::Env,
     model::{ModelError, begin_with},
     spec::{Run, Spec, StartName},
     store::StateDir,
@@ -19,25 +20,25 @@ use crate::{
 };
 
 /// Records the data set's path, so that the run can resume without `--data`.
-pub(crate) fn record_data_path(spec: &Spec, data: Option<&str>) {
+pub(crate) fn record_data_path(env: &Env, spec: &Spec, data: Option<&str>) {
     let source = data.and_then(|data| data.parse::<Source>().ok()?.anywhere());
     let Some(source) = source else { return };
-    let noted = StateDir::of_user().and_then(|state| state.note_data(spec, &source));
+    let noted = StateDir::of(env).and_then(|state| state.note_data(spec, &source));
     if let Err(error) = noted {
         tracing::debug!(%error, "where the data lie is not noted");
     }
 }
 
 /// The path that [`record_data_path`] has recorded, as `--data` takes it.
-pub(crate) fn recorded_data_path(spec: &Spec) -> Option<String> {
-    StateDir::of_user().ok()?.data_of(spec)
+pub(crate) fn recorded_data_path(env: &Env, spec: &Spec) -> Option<String> {
+    StateDir::of(env).ok()?.data_of(spec)
 }
 
 /// Caches the starting model, so that the run can resume without `--init`.
-pub(crate) fn cache_start_model(run: &Run) {
+pub(crate) fn cache_start_model(env: &Env, run: &Run) {
     let blob = run.spec.start.as_ref().and_then(StartName::blob);
     if let Some((blob, start)) = blob.zip(run.start.as_ref())
-        && let Err(error) = keep_model(blob, &start.file)
+        && let Err(error) = keep_model(env, blob, &start.file)
     {
         tracing::debug!(%error, "the model that the run begins with is not kept");
     }
@@ -47,8 +48,12 @@ pub(crate) fn cache_start_model(run: &Run) {
 ///
 /// # Errors
 /// If the model is missing or has the wrong hash.
-pub(crate) fn with_local_start_model(run: Run, named: Option<&Path>) -> Result<Run, InputError> {
-    attach_frozen(&run.spec).map_err(ModelError::from)?;
+pub(crate) fn with_local_start_model(
+    env: &Env,
+    run: Run,
+    named: Option<&Path>,
+) -> Result<Run, InputError> {
+    attach_frozen(env, &run.spec).map_err(ModelError::from)?;
     let wrong = |text: String| Err(InputError::Wrong(text));
     let Some(blob) = run.spec.start.as_ref().and_then(StartName::blob) else {
         return match named {
@@ -61,15 +66,17 @@ pub(crate) fn with_local_start_model(run: Run, named: Option<&Path>) -> Result<R
             Ok(file) => (path, Bytes::from(file)),
             Err(error) => return wrong(format!("--init {}: {error}", shown_path(path))),
         },
-        None => match kept_model(blob).or_else(|| cached_file(&initial_weights(&run.spec)?)) {
-            Some(file) => (Path::new("the model that the run begins with"), file),
-            None => {
-                let name = blob.hash.short();
-                return wrong(format!(
-                    "the run begins with a model ({name}): name its file with --init"
-                ));
+        None => {
+            match kept_model(env, blob).or_else(|| cached_file(env, &initial_weights(&run.spec)?)) {
+                Some(file) => (Path::new("the model that the run begins with"), file),
+                None => {
+                    let name = blob.hash.short();
+                    return wrong(format!(
+                        "the run begins with a model ({name}): name its file with --init"
+                    ));
+                }
             }
-        },
+        }
     };
     if ffp2p_proto::Hash::of(&file) != blob.hash {
         return wrong(format!("{}: the run begins with another model", shown_path(name)));
@@ -78,9 +85,9 @@ pub(crate) fn with_local_start_model(run: Run, named: Option<&Path>) -> Result<R
 }
 
 /// The data set with this id, if it can be generated or is cached.
-pub(crate) fn local_data(id: &str) -> Result<Option<Data>, DataError> {
+pub(crate) fn local_data(env: &Env, id: &str) -> Result<Option<Data>, DataError> {
     match Source::of_id(id) {
         Some(source) => source.open().map(Some),
-        None => Ok(Cache::of_user().ok().and_then(|cache| cache.open(id))),
+        None => Ok(Cache::of(env).ok().and_then(|cache| cache.open(id))),
     }
 }

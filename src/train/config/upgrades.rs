@@ -8,6 +8,7 @@ use super::{RunConfig, run_inputs::with_local_start_model};
 use crate::{
     backbone::{causes_in_settings, initial_weights},
     data::{PRIVATE, Source, kind_of},
+    env::Env,
     events::{EventSink, notes::note},
     ff::Delta,
     model::baseline_file,
@@ -23,6 +24,7 @@ use crate::{
 ///
 /// `chosen` is the run of `up`, for one of its nodes. `refuses_files` tells which errors an earlier version may not have had.
 pub(crate) fn resume_or_prepare<E>(
+    env: &Env,
     config: &RunConfig,
     store: Option<&Path>,
     chosen: Option<&str>,
@@ -32,8 +34,8 @@ pub(crate) fn resume_or_prepare<E>(
 ) -> Result<Run, E> {
     // A node of `up` may have a new store beside those that hold the run.
     let store = if chosen.is_some() { store.and_then(Path::parent) } else { store };
-    let unfinished = unfinished_with_flags(config, store);
-    let begun = begun_under_other_rules(config, &unfinished, sink)
+    let unfinished = unfinished_with_flags(env, config, store);
+    let begun = begun_under_other_rules(env, config, &unfinished, sink)
         .or_else(|| begun_with_earlier_defaults(config, &unfinished, store, sink, &prepare));
     // Runs on pixels are also found in this way within one version.
     if let Some(run) = begun.as_ref().filter(|run| run.spec.quick_backbone().is_some()) {
@@ -41,26 +43,27 @@ pub(crate) fn resume_or_prepare<E>(
     }
     let run = match begun.map_or_else(|| prepare(config, sink), Ok) {
         Err(error) if refuses_files(&error) => {
-            begun_on_refused_files(config, &unfinished, sink).ok_or(error)?
+            begun_on_refused_files(env, config, &unfinished, sink).ok_or(error)?
         }
         prepared => prepared?,
     };
     Ok(match chosen {
-        Some(id) => resume_chosen_run(run, config, store, id, sink),
-        None => resume_across_upgrade(run, config, store, sink),
+        Some(id) => resume_chosen_run(env, run, config, store, id, sink),
+        None => resume_across_upgrade(env, run, config, store, sink),
     })
 }
 
 /// The kept run that these flags started under other defaults, or else `fresh`.
 fn resume_across_upgrade(
+    env: &Env,
     fresh: Run,
     config: &RunConfig,
     store: Option<&Path>,
     sink: &mut dyn EventSink,
 ) -> Run {
-    let kept = origins(store);
-    let earlier = by_known_defaults(&kept, &fresh, config, sink)
-        .or_else(|| by_typed_settings(&kept, &fresh, config, sink));
+    let kept = origins(env, store);
+    let earlier = by_known_defaults(env, &kept, &fresh, config, sink)
+        .or_else(|| by_typed_settings(env, &kept, &fresh, config, sink));
     let Some(earlier) = earlier.filter(|earlier| earlier.spec != fresh.spec) else { return fresh };
     note_continuing(&earlier, store, sink);
     earlier
@@ -120,6 +123,7 @@ fn begun_with_earlier_defaults<E>(
 ///
 /// It is looked for first, because it needs neither the backbone nor a valid fresh run.
 fn begun_under_other_rules(
+    env: &Env,
     config: &RunConfig,
     unfinished: &[Origin],
     sink: &mut dyn EventSink,
@@ -134,7 +138,7 @@ fn begun_under_other_rules(
             || spec.form.backbone().is_some() && config.settings.check_for_features().is_err()
     };
     // A fresh run makes a lost quick model again.
-    let has_files = |spec: &Spec| spec.baseline().is_none() || baseline_file(spec).is_some();
+    let has_files = |spec: &Spec| spec.baseline().is_none() || baseline_file(env, spec).is_some();
     // Another version may have chosen another encoder.
     let has_old_texts = |run: &Origin| run.spec.form.has_texts() && is_of_other_version(run);
     // No row of defaults leads to its features, and today's may take hours.
@@ -153,32 +157,33 @@ fn begun_under_other_rules(
         })?
         .spec;
     let request = DataRequest::from_flags(config, None).ok()?;
-    let reader = Reader::for_spec(spec, sink);
+    let reader = Reader::for_spec(env, spec, sink);
     // Small pictures take this path at every resume, so they are first read as a fresh run reads them, from the same cache.
     let as_fresh = (!is_refused(spec) && has_pixels(spec)).then(|| reader.read(&request));
     let data = match as_fresh {
         Some(Ok(data)) if data.has_id(&spec.data) => data,
         _ => reader.read_for(spec, &DataRequest { hints: spec.hints(), ..request }).ok()?,
     };
-    with_local_start_model(Run::of(spec.clone(), data).ok()?, config.init.as_deref()).ok()
+    with_local_start_model(env, Run::of(spec.clone(), data).ok()?, config.init.as_deref()).ok()
 }
 
 /// The unfinished run that these very flags began, on files that are refused today.
 fn begun_on_refused_files(
+    env: &Env,
     config: &RunConfig,
     unfinished: &[Origin],
     sink: &mut dyn EventSink,
 ) -> Option<Run> {
     let source = config.source().ok()?;
     let spec = unfinished.first()?.spec.clone();
-    let data = pipeline::read_for(&spec, &source, config.reading.clone(), sink);
-    with_local_start_model(Run::of(spec, data.ok()?).ok()?, config.init.as_deref()).ok()
+    let data = pipeline::read_for(env, &spec, &source, config.reading.clone(), sink);
+    with_local_start_model(env, Run::of(spec, data.ok()?).ok()?, config.init.as_deref()).ok()
 }
 
 /// The unfinished runs that these very flags began, the latest first.
-fn unfinished_with_flags(config: &RunConfig, store: Option<&Path>) -> Vec<Origin> {
+fn unfinished_with_flags(env: &Env, config: &RunConfig, store: Option<&Path>) -> Vec<Origin> {
     let typed = flags(config);
-    let mut kept = origins(store);
+    let mut kept = origins(env, store);
     kept.sort_by_key(|run| Reverse(run.opened));
     let own = Vec::from_iter(
         kept.iter().filter(|run| run.flags.as_ref() == Some(&typed)).map(|run| &run.spec),
@@ -189,7 +194,7 @@ fn unfinished_with_flags(config: &RunConfig, store: Option<&Path>) -> Vec<Origin
             .map(|run| run.spec.clone()),
     );
     kept.retain(|run| run.flags.as_ref() == Some(&typed) && !complete.contains(&run.spec));
-    kept.iter().for_each(|run| quick_model::restore(&run.store, &run.spec));
+    kept.iter().for_each(|run| quick_model::restore(env, &run.store, &run.spec));
     kept
 }
 
@@ -199,6 +204,7 @@ fn is_of_other_version(run: &Origin) -> bool {
 
 /// For a node of `up`: the run that `up` chose.
 fn resume_chosen_run(
+    env: &Env,
     fresh: Run,
     config: &RunConfig,
     store: Option<&Path>,
@@ -208,14 +214,14 @@ fn resume_chosen_run(
     if fresh.spec.run_id().to_string() == id {
         return fresh;
     }
-    let mut kept = origins(store).into_iter();
+    let mut kept = origins(env, store).into_iter();
     let chosen = kept.find(|run| run.spec.run_id().to_string() == id);
-    chosen.and_then(|run| on_given_data(&run.spec, &fresh, config, sink)).unwrap_or(fresh)
+    chosen.and_then(|run| on_given_data(env, &run.spec, &fresh, config, sink)).unwrap_or(fresh)
 }
 
 /// Records the flags with the run, so that they find it again under other defaults, and its training samples.
-pub(crate) fn record_start(disk: Option<&Disk>, config: &RunConfig, run: &Run) {
-    pipeline::record_seen(run);
+pub(crate) fn record_start(env: &Env, disk: Option<&Disk>, config: &RunConfig, run: &Run) {
+    pipeline::record_seen(env, run);
     if let Some(Err(error)) = disk.map(|disk| Origin::record(disk, &flags(config))) {
         tracing::debug!(%error, "the flags of the run are not recorded");
     }
@@ -228,13 +234,13 @@ pub(in crate::train) fn flags(config: &RunConfig) -> Vec<String> {
     RunConfig { data, init: None, ..config.clone() }.to_flags()
 }
 
-fn origins(store: Option<&Path>) -> Vec<Origin> {
+fn origins(env: &Env, store: Option<&Path>) -> Vec<Origin> {
     let folders = match store {
         Some(none) if none == Path::new(NONE) => Vec::new(),
         Some(folder) => vec![folder.to_owned()],
         None => {
             // `StateDir::runs` would open every database, and skip stores in other formats.
-            let runs = StateDir::of_user().ok().and_then(|state| fs::read_dir(state.path()).ok());
+            let runs = StateDir::of(env).ok().and_then(|state| fs::read_dir(state.path()).ok());
             runs.into_iter().flatten().flatten().map(|entry| entry.path()).collect()
         }
     };
@@ -244,6 +250,7 @@ fn origins(store: Option<&Path>) -> Vec<Origin> {
 
 /// The run, complete or not, that these flags gave before version 0.2.0.
 fn by_known_defaults(
+    env: &Env,
     kept: &[Origin],
     fresh: &Run,
     config: &RunConfig,
@@ -259,12 +266,13 @@ fn by_known_defaults(
         RunConfig { settings: config.settings.clone().or(defaults), ..config.clone() };
     legacy.into_iter().find_map(|run| {
         let config = if is_earlier_format(&run.store) { &in_format_2 } else { config };
-        legacy_run(config, run.spec.clone(), fresh, sink)
+        legacy_run(env, config, run.spec.clone(), fresh, sink)
     })
 }
 
 /// The latest unfinished run that has every typed setting, and was begun with these flags or by another version.
 fn by_typed_settings(
+    env: &Env,
     kept: &[Origin],
     fresh: &Run,
     config: &RunConfig,
@@ -292,7 +300,7 @@ fn by_typed_settings(
     let is_complete = |spec: &Spec| kept.iter().any(|run| run.spec == *spec && run.is_complete());
     let specs = runs.into_iter().map(|run| &run.spec);
     specs.filter(|spec| is_related(spec, &fresh.spec) && !is_complete(spec)).find_map(|spec| {
-        let run = on_given_data(spec, fresh, config, sink)?;
+        let run = on_given_data(env, spec, fresh, config, sink)?;
         run.with(config.settings.clone()).filter(|run| run.spec == *spec)
     })
 }
@@ -310,6 +318,7 @@ fn is_related(old: &Spec, new: &Spec) -> bool {
 
 /// The run of `spec`, if `--data` names its data set.
 pub(crate) fn on_given_data(
+    env: &Env,
     spec: &Spec,
     fresh: &Run,
     config: &RunConfig,
@@ -320,14 +329,15 @@ pub(crate) fn on_given_data(
     let as_read = Run::of(spec.clone(), fresh.data.clone()).ok().filter(|_| may_fit);
     let run = as_read.or_else(|| {
         let source = config.data.as_ref()?.parse().ok()?;
-        let data = pipeline::read_for(spec, &source, config.reading.clone(), sink);
+        let data = pipeline::read_for(env, spec, &source, config.reading.clone(), sink);
         Run::of(spec.clone(), data.ok()?).ok()
     })?;
-    with_local_start_model(run, config.init.as_deref()).ok()
+    with_local_start_model(env, run, config.init.as_deref()).ok()
 }
 
 /// The run of `spec`, if these flags gave it in version 0.1.0.
 fn legacy_run(
+    env: &Env,
     config: &RunConfig,
     spec: Spec,
     fresh: &Run,
@@ -352,10 +362,10 @@ fn legacy_run(
         && (old.has_samples_of(new) || !old.table.is_empty())
     {
         let source = config.data.as_ref()?.parse().ok()?;
-        pipeline::read_for(&spec, &source, config.reading.clone(), sink).ok()?
+        pipeline::read_for(env, &spec, &source, config.reading.clone(), sink).ok()?
     } else {
         return None;
     };
     let spec = build(&data).filter(|built| *built == spec)?;
-    with_local_start_model(Run { spec, data, start: None }, config.init.as_deref()).ok()
+    with_local_start_model(env, Run { spec, data, start: None }, config.init.as_deref()).ok()
 }

@@ -97,20 +97,22 @@ impl Pipeline<'_> {
         let own = spec.pretrained_weights().map(BackboneId::weights);
         let is_same = match &self.config.settings.features {
             None => true,
-            Some(asked) if form.has_texts() => backbone::resolve_for_text(asked).ok() == own,
+            Some(asked) if form.has_texts() => {
+                backbone::resolve_for_text(&self.reader.env, asked).ok() == own
+            }
             // Scripts name it with any model that had the default features.
             Some(Features::Resnet18) => own.is_some_and(|weights| {
                 [
                     BackboneId::resnet18(),
                     BackboneId::torchvision(),
-                    backbone::default_weights(Fallback::Refused),
+                    backbone::default_weights(&self.reader.env, Fallback::Refused),
                     siglip(),
                 ]
                 .contains(&weights)
             }),
             Some(asked) if *asked == Features::for_photos() && own == Some(siglip()) => true,
             Some(asked) => {
-                let named = backbone::resolve(asked, Fallback::Allowed)?;
+                let named = backbone::resolve(&self.reader.env, asked, Fallback::Allowed)?;
                 let tuned =
                     named.iter().flat_map(BackboneId::networks).last().map(|last| last.weights());
                 named == own

@@ -9,12 +9,13 @@ use std::{
 
 use crate::{
     data::{Data, FileHash, Fold, Label, folds, listed_names},
+    env::Env,
     events::{Event, EventSink, Stage, progress::Progress},
     ff::Inline,
     model::Prediction,
     spec::Spec,
     system::pool::Pool,
-    train::{TrainError, TrainOptions, config::SpecArgsError, train},
+    train::{TrainError, TrainOptions, config::SpecArgsError, train_in},
 };
 
 pub(super) const FOLDS: usize = 4;
@@ -33,6 +34,7 @@ fn classes_among(data: &Data, samples: &[u32]) -> BTreeSet<Label> {
 /// Trains on one side of a fold, and answers the other as far as it has learnt its classes.
 /// `advance` gets the thousandths that were done since its last call.
 fn judge_fold<E: From<SpecArgsError> + From<TrainError>>(
+    env: &Env,
     data: &Data,
     Fold { learnt, held_out }: &Fold,
     advance: &(dyn Fn(usize) + Sync),
@@ -49,8 +51,9 @@ fn judge_fold<E: From<SpecArgsError> + From<TrainError>>(
             advance(1000 / run.spec.epochs as usize);
         }
     };
-    let model = train(&run, TrainOptions { threads: 1, ..TrainOptions::default() }, &mut follow)?;
-    let answers = model.probabilities(data.part(&held_out, 1).train(1), &Inline);
+    let model =
+        train_in(env, &run, TrainOptions { threads: 1, ..TrainOptions::default() }, &mut follow)?;
+    let answers = model.probabilities_in(env, data.part(&held_out, 1).train(1), &Inline);
     let samples = held_out.iter().map(|sample| *sample as usize).zip(answers.rows());
     let judged = samples.map(|(sample, row)| JudgedPhoto {
         file: data.files()[sample],
@@ -62,16 +65,21 @@ fn judge_fold<E: From<SpecArgsError> + From<TrainError>>(
 
 /// The answers of each fold.
 pub(crate) fn judge_folds<E: From<SpecArgsError> + From<TrainError> + Send>(
+    env: &Env,
     data: &Data,
     folds: &[Fold],
     sink: &mut dyn EventSink,
 ) -> Vec<Result<Vec<JudgedPhoto>, E>> {
-    let progress = Progress::new(sink);
+    let progress = Progress::new(env, sink);
     let done = AtomicUsize::new(0);
     let advance = |more| {
-        progress.report(Stage::Review, done.fetch_add(more, Ordering::Relaxed), 1000 * folds.len())
+        _ = progress.report(
+            Stage::Review,
+            done.fetch_add(more, Ordering::Relaxed),
+            1000 * folds.len(),
+        )
     };
-    Pool::new(Pool::default_threads(1)).map(folds, |fold| judge_fold(data, fold, &advance))
+    env.pool().map(folds, |fold| judge_fold(env, data, fold, &advance))
 }
 
 /// The folds over the training photos of a set, and over its test photos if they were only held out by chance.
@@ -150,7 +158,8 @@ mod tests {
             .collect();
         let found = CrossValidation::new(&data.with_groups(groups)).unwrap();
         assert!(found.warning.unwrap().contains("of rare are"));
-        let judged = judge_folds::<ProjectError>(&found.data, &found.folds, &mut |_: &_| ());
+        let judged =
+            judge_folds::<ProjectError>(Env::process(), &found.data, &found.folds, &mut |_: &_| ());
         let judged = judged.into_iter().flat_map(Result::unwrap);
         assert_eq!(judged.filter(|photo| photo.label == photo.prediction.label).count(), 24);
     }

@@ -12,6 +12,7 @@ use super::{
 use crate::{
     backbone::{Fallback, download::Hub, known_networks, unpinned_names},
     data::{Data, Split, Task, label::class_sizes},
+    env::Env,
     events::{
         EventSink,
         report_parts::{ClassSize, ColumnUse, Download, DryRun},
@@ -26,20 +27,21 @@ use crate::{
 
 /// Also gives a spec of the run's size, unless its network is unknown. `sink` gets the progress of the reading.
 pub(crate) fn dry_run(
+    env: &Env,
     mut given: RunConfig,
     budget: Option<Budget>,
     sink: &mut dyn EventSink,
 ) -> Result<(DryRun, Option<Spec>), SpecArgsError> {
-    let hub = Hub::of_user();
+    let hub = Hub::of(env);
     let rehearsal = Mutex::default();
     let mut recorder = Recorder { rehearsal: &rehearsal, sink };
-    if let Some(budget) = budget.filter(|_| !given.names_new_network()) {
-        given = plan(&given, budget, &hub, &mut recorder)?;
+    if let Some(budget) = budget.filter(|_| !given.names_new_network(env)) {
+        given = plan(env, &given, budget, &hub, &mut recorder)?;
     }
     let fallback = hub.forbidden_by().map_or(Fallback::Refused, |_| Fallback::Allowed);
-    let pipeline = recorder.pipeline(&given, fallback)?;
+    let pipeline = recorder.pipeline(env, &given, fallback)?;
     let mut run = None;
-    let read = if given.names_new_network() && given.init.is_none() {
+    let read = if given.names_new_network(env) && given.init.is_none() {
         pipeline.read_and_show()?
     } else {
         pipeline.check_resolution()?;
@@ -51,7 +53,7 @@ pub(crate) fn dry_run(
         Some(run) => found.notes.extend(pixel_note(&given, &run.data)),
         None => found
             .downloads
-            .extend(given.settings.features.iter().flat_map(|asked| downloads(&hub, asked))),
+            .extend(given.settings.features.iter().flat_map(|asked| downloads(env, &hub, asked))),
     }
     if let Some(variable) = hub.forbidden_by().filter(|_| !found.downloads.is_empty()) {
         found.notes.push(format!(
@@ -64,15 +66,16 @@ pub(crate) fn dry_run(
 
 /// A tuning with LoRA and the outline of its quick model, without computing any feature. `None` for other jobs.
 pub(crate) fn rehearse_tuning(
+    env: &Env,
     given: &RunConfig,
     sink: &mut dyn EventSink,
 ) -> Result<Option<(Run, Option<QuickModel>)>, SpecArgsError> {
-    if given.settings.tune != Some(true) || given.init.is_some() || given.names_new_network() {
+    if given.settings.tune != Some(true) || given.init.is_some() || given.names_new_network(env) {
         return Ok(None);
     }
     let rehearsal = Mutex::new(Rehearsal { resizes_photos: true, ..Rehearsal::default() });
     let mut recorder = Recorder { rehearsal: &rehearsal, sink };
-    let mut run = recorder.pipeline(given, Fallback::Refused)?.stages()?;
+    let mut run = recorder.pipeline(env, given, Fallback::Refused)?.stages()?;
     let Rehearsal { frozen: Some(frozen), quick_model, .. } = rehearsal.into_inner() else {
         return Ok(None);
     };
@@ -83,22 +86,26 @@ pub(crate) fn rehearse_tuning(
 impl Recorder<'_> {
     fn pipeline<'a>(
         &'a mut self,
+        env: &Env,
         given: &'a RunConfig,
         fallback: Fallback,
     ) -> Result<Pipeline<'a>, SpecArgsError> {
         let rehearsal = self.rehearsal;
-        let mut pipeline = Pipeline::new(given, fallback, self)?;
+        let mut pipeline = Pipeline::new(env, given, fallback, self)?;
         pipeline.reader.rehearsal = Some(rehearsal);
         Ok(pipeline)
     }
 }
 
-fn downloads(hub: &Hub, features: &Features) -> Vec<Download> {
-    let known = known_networks(features).into_iter().flat_map(|id| hub.downloads_for(&id));
-    known.chain(unpinned_names(features).iter().filter_map(|name| hub.download_of(name))).collect()
+fn downloads(env: &Env, hub: &Hub, features: &Features) -> Vec<Download> {
+    let known = known_networks(env, features).into_iter().flat_map(|id| hub.downloads_for(&id));
+    known
+        .chain(unpinned_names(env, features).iter().filter_map(|name| hub.download_of(name)))
+        .collect()
 }
 
 fn plan(
+    env: &Env,
     given: &RunConfig,
     budget: Budget,
     hub: &Hub,
@@ -106,7 +113,7 @@ fn plan(
 ) -> Result<RunConfig, SpecArgsError> {
     let rehearsal = recorder.rehearsal;
     let obtain = |features: &Features, _: &mut dyn EventSink| {
-        let needed = downloads(hub, features);
+        let needed = downloads(env, hub, features);
         let listed = &mut rehearsal.lock().downloads;
         // No choice is made without the first network, so that one is listed in any case.
         let is_optional = given.settings.features.is_none() && *features != Features::for_photos();
@@ -117,7 +124,7 @@ fn plan(
         listed.extend(needed);
         Ok(())
     };
-    recorder.pipeline(given, Fallback::Refused)?.plan(budget, &obtain)
+    recorder.pipeline(env, given, Fallback::Refused)?.plan(budget, &obtain)
 }
 
 fn columns(data: &Data) -> Vec<ColumnUse> {

@@ -8,6 +8,7 @@ use std::{
 use crate::{
     backbone::feature_threads,
     data::{BackboneId, Data, Frame, StoredRows},
+    env::Env,
     events::{Stage, progress::Progress},
     ff::LinearProbe,
     spec::{Run, feature_count, has_imported_encoder, photo_macs, weights},
@@ -42,12 +43,13 @@ pub(super) struct JobKind {
 }
 
 pub(super) fn while_decoding(
+    env: &Env,
     progress: &Progress<'_>,
     job: JobKind,
     files: usize,
     seconds_each: f64,
 ) {
-    let per_thread = files as f64 / Pool::default_threads(1) as f64;
+    let per_thread = files as f64 / env.threads() as f64;
     if job.has_network {
         progress.forecast(Stage::Load, USUAL_LOADING);
         progress.forecast(Stage::Features, per_thread * USUAL_FEATURES);
@@ -70,8 +72,8 @@ pub(super) fn macs(backbone: &BackboneId) -> f64 {
     backbone.networks().map(of_network).sum()
 }
 
-pub(super) fn usual_seconds_per_photo(id: &BackboneId) -> f64 {
-    macs(id) / USUAL_MACS / feature_threads() as f64
+pub(super) fn usual_seconds_per_photo(env: &Env, id: &BackboneId) -> f64 {
+    macs(id) / USUAL_MACS / feature_threads(env) as f64
 }
 
 /// A set of the size that these features will give, to check and to time a run without them.
@@ -93,9 +95,10 @@ pub(super) fn sample_count(data: &Data) -> f64 {
 }
 
 /// Seconds for a run of dense layers on so many threads.
-pub(super) fn training_seconds(run: &Run, threads: usize) -> f64 {
+pub(super) fn training_seconds(env: &Env, run: &Run, threads: usize) -> f64 {
     let pool = Pool::new(threads);
-    let steps = pool.inside(|| bench::whole_run(run, threads, &pool)).unwrap_or(USUAL_TRAINING);
+    let steps =
+        pool.inside(|| bench::whole_run(env, run, threads, &pool)).unwrap_or(USUAL_TRAINING);
     steps + weights_of_all_chapters(run) * USUAL_CHAPTER_END + probe_seconds(run)
 }
 

@@ -8,6 +8,7 @@ use super::{forecast::sample_count, reader::Reader};
 use crate::{
     backbone::{self, Fallback, FeaturesError, UPSCALED_RESOLUTION, least_resolution},
     data::{BackboneId, Data, Frame, FrameForecast, Outlook, Remark, Source},
+    env::Env,
     events::Stage,
     ff::{epoch_order, probe_score},
     spec::{
@@ -132,6 +133,7 @@ impl Reader<'_> {
         let score = |round: usize, settings: &SpecBuilder| {
             let mut watch = |done, _| self.progress.report(Stage::Probe, round * count + done, all);
             let features = backbone::extract_some(
+                &self.env,
                 images,
                 &sample.photos,
                 source,
@@ -157,22 +159,23 @@ impl Reader<'_> {
 
 impl RunConfig {
     /// The frames that may be chosen, so that the only decoding of a photo serves them all. A miss only costs time.
-    pub(super) fn frame_forecast(&self, fallback: Fallback) -> Arc<FrameForecast> {
+    pub(super) fn frame_forecast(&self, env: &Env, fallback: Fallback) -> Arc<FrameForecast> {
         let config = self.clone();
         let networks = OnceLock::new();
+        let env = env.clone();
         Arc::new(move |photos| {
-            let networks = networks.get_or_init(|| config.networks(fallback).ok().flatten());
+            let networks = networks.get_or_init(|| config.networks(&env, fallback).ok().flatten());
             networks
                 .as_ref()
-                .map_or_else(Vec::new, |networks| config.likely_frames(networks, photos))
+                .map_or_else(Vec::new, |networks| config.likely_frames(&env, networks, photos))
         })
     }
 
-    fn likely_frames(&self, networks: &BackboneId, photos: &Outlook) -> Vec<Frame> {
+    fn likely_frames(&self, env: &Env, networks: &BackboneId, photos: &Outlook) -> Vec<Frame> {
         let settings = &self.settings;
         let tunes = settings.tune == Some(true);
         let mut squares = Vec::new();
-        if !tunes || self.makes_quick_model_first() {
+        if !tunes || self.makes_quick_model_first(env) {
             squares = backbone::likely_frames(networks, settings, photos);
         }
         let tuned =

@@ -10,6 +10,7 @@ use super::{
 use crate::{
     backbone::{Fallback, Team, causes_in_settings, unpinned_names},
     data::{DataError, Source, Watch, memory::room},
+    env::Env,
     events::{Event, EventSink, Stage, notes::DataNotes},
     spec::Run,
     system::pool::Pool,
@@ -28,6 +29,7 @@ pub(crate) struct Pipeline<'a> {
 
 impl<'a> Pipeline<'a> {
     pub(crate) fn new(
+        env: &Env,
         config: &'a RunConfig,
         fallback: Fallback,
         sink: &'a mut dyn EventSink,
@@ -40,9 +42,9 @@ impl<'a> Pipeline<'a> {
             has_network: tunes || may_be_photos,
             run: Some(if tunes { Stage::FineTune } else { Stage::Train }),
         };
-        let reader = Reader::new(job, sink);
+        let reader = Reader::new(env, job, sink);
         if job.has_network || config.settings.features.is_some() {
-            reader.expect_frames(config.frame_forecast(fallback));
+            reader.expect_frames(config.frame_forecast(env, fallback));
         }
         Ok(Self { config, request, fallback, reader })
     }
@@ -70,7 +72,7 @@ impl<'a> Pipeline<'a> {
         more: u64,
     ) -> Result<(), SpecArgsError> {
         let needed =
-            needed_alone(run, Pool::default_threads(1), trainings as u64).saturating_add(more);
+            needed_alone(run, self.reader.env.threads(), trainings as u64).saturating_add(more);
         room()
             .filter(|room| *room < needed)
             .map_or(Ok(()), |room| Err(SpecArgsError::NoMemory { needed, room }))
@@ -99,8 +101,8 @@ impl RunConfig {
     }
 
     /// Whether `--features` names a repository of which nothing is known before its download.
-    pub(crate) fn names_new_network(&self) -> bool {
-        self.settings.features.iter().any(|asked| !unpinned_names(asked).is_empty())
+    pub(crate) fn names_new_network(&self, env: &Env) -> bool {
+        self.settings.features.iter().any(|asked| !unpinned_names(env, asked).is_empty())
     }
 
     /// Reads the data set and builds the run. Photos may take minutes, and `sink` gets the progress of each stage.
@@ -108,7 +110,13 @@ impl RunConfig {
     /// # Errors
     /// The first invalid file or setting.
     pub fn prepare(&self, sink: &mut dyn EventSink) -> Result<Run, SpecArgsError> {
-        Pipeline::new(&self.clone().with_target_in_data()?, Fallback::Allowed, sink)?.prepare()
+        Pipeline::new(
+            Env::process(),
+            &self.clone().with_target_in_data()?,
+            Fallback::Allowed,
+            sink,
+        )?
+        .prepare()
     }
 
     /// [`RunConfig::prepare`] without progress.

@@ -6,24 +6,26 @@ use super::{forecast::JobKind, reader::Reader, request::DataRequest};
 use crate::{
     backbone::{FeaturesError, PhotoStorage, pooled::Pooled},
     data::{BackboneId, Data, Hints, PRIVATE, Reading, Rules, Source, SplitRule, Turn, kind_of},
+    env::Env,
     events::EventSink,
     spec::Spec,
 };
 
 /// Reads files with the options of the run `spec`.
 pub(crate) fn read_for(
+    env: &Env,
     spec: &Spec,
     source: &Source,
     reading: Reading,
     sink: &mut dyn EventSink,
 ) -> Result<Data, FeaturesError> {
-    Reader::for_spec(spec, sink).read_files_of(spec, source, reading)
+    Reader::for_spec(env, spec, sink).read_files_of(spec, source, reading)
 }
 
 impl<'a> Reader<'a> {
-    pub(crate) fn for_spec(spec: &Spec, sink: &'a mut dyn EventSink) -> Self {
+    pub(crate) fn for_spec(env: &Env, spec: &Spec, sink: &'a mut dyn EventSink) -> Self {
         let reader =
-            Self::new(JobKind { has_network: spec.form.frame().is_some(), run: None }, sink);
+            Self::new(env, JobKind { has_network: spec.form.frame().is_some(), run: None }, sink);
         reader.expect_frame_of(spec);
         reader
     }

@@ -28,8 +28,8 @@ impl Pipeline<'_> {
             return Ok(());
         }
         let asked = self.config.settings.features.clone().unwrap_or_else(Features::for_photos);
-        let last =
-            backbone::resolve(&asked, self.fallback)?.and_then(|weights| weights.networks().last());
+        let last = backbone::resolve(&self.reader.env, &asked, self.fallback)?
+            .and_then(|weights| weights.networks().last());
         // A ResNet has no patches.
         if last.map(|network| pretrained_of(&network)).is_some_and(|pretrained| {
             match pretrained.encoder() {
@@ -53,7 +53,7 @@ impl Pipeline<'_> {
         else {
             return Ok(());
         };
-        backbone::resolve(asked, self.fallback)?;
+        backbone::resolve(&self.reader.env, asked, self.fallback)?;
         if self.config.reading.image_size.is_some() {
             return Err(FeaturesError::ImageSize.into());
         }
@@ -63,7 +63,8 @@ impl Pipeline<'_> {
     /// Before the photos are read, these are the networks that they will most likely get.
     pub(super) fn offer_default_weights(&self) {
         if self.config.settings.features.is_none() && self.reader.job.has_network {
-            self.reader.offer_weights(&backbone::default_weights(Fallback::Refused));
+            self.reader
+                .offer_weights(&backbone::default_weights(&self.reader.env, Fallback::Refused));
         }
     }
 
@@ -112,8 +113,8 @@ impl Pipeline<'_> {
             return Ok(causes_in_settings(settings, &self.config.reading).is_empty());
         };
         let resolutions = settings.resolution.zip(resolution_of(sent));
-        Ok(backbone::unpinned_names(asked).is_empty()
-            && backbone::resolve(asked, self.fallback)? == Some(sent.weights())
+        Ok(backbone::unpinned_names(&self.reader.env, asked).is_empty()
+            && backbone::resolve(&self.reader.env, asked, self.fallback)? == Some(sent.weights())
             && !settings.is_federated()
             && resolutions.is_none_or(|(typed, own)| typed == own)
             && settings.crop.is_none_or(|crops| crops != sent.frame().is_squeezed())
@@ -203,6 +204,7 @@ impl Pipeline<'_> {
             .stronger_default(data)?
             .map(|weights| backbone::framed(&weights, &self.config.settings, data));
         match stronger.or(backbone::backbone_for(
+            &self.reader.env,
             asked,
             &self.config.settings,
             data,

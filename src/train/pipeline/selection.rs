@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     data::{Column, Data, Fold},
+    env::Env,
     events::{Stage, notes::note},
     ff::{Inline, Objective, Pretrained, Workers, epoch_order},
     model::OodDetector,
@@ -83,9 +84,9 @@ pub(super) struct FitSeconds {
 }
 
 impl FitSeconds {
-    pub(super) fn new(run: &Run, threads: usize) -> Self {
-        let one = training_seconds(run, 1);
-        let all = if threads == 1 { one } else { training_seconds(run, threads) };
+    pub(super) fn new(env: &Env, run: &Run, threads: usize) -> Self {
+        let one = training_seconds(env, run, 1);
+        let all = if threads == 1 { one } else { training_seconds(env, run, threads) };
         let folds = match folds_used(run) {
             _ if !applies(&run.spec) => 0.0,
             1 => all,
@@ -113,8 +114,9 @@ impl Pipeline<'_> {
     /// For the trials, for the stage `training` that follows them, and for a review.
     pub(super) fn forecast_trials(&self, run: &Run, training: Stage) {
         let progress = &self.reader.progress;
-        let threads = Pool::default_threads(1);
-        let FitSeconds { one, all, stored, trials } = FitSeconds::new(run, threads);
+        let threads = self.reader.env.threads();
+        let FitSeconds { one, all, stored, trials } =
+            FitSeconds::new(&self.reader.env, run, threads);
         progress.forecast(Stage::Select, trials);
         if training == Stage::QuickModel {
             return progress.forecast(training, stored + LEARNT_SHARE * all);
@@ -141,7 +143,7 @@ impl Pipeline<'_> {
                 let fold_bytes = run.data.loaded_bytes() + (scores * SCORE_BYTES) as u64;
                 self.check_memory_for(
                     run,
-                    folds.min(Pool::default_threads(1)),
+                    folds.min(self.reader.env.threads()),
                     folds as u64 * fold_bytes,
                 )?;
             }
@@ -164,14 +166,14 @@ impl Pipeline<'_> {
             return Ok(None);
         };
         self.check_trials(&run)?;
-        let pool = Pool::new(Pool::default_threads(1));
+        let pool = self.reader.env.pool();
         // How many such trials follow is not known, so they have no count.
         let watch = self.stage_watch();
         let epochs = match self.config.settings.resolved_defaults().brief_text_trials {
             true => vec![run.spec.epochs.div_ceil(BRIEF)],
             false => lengths(&run, true),
         };
-        Ok(best_trial(&run, &epochs, &pool, &|stage, _, _| watch(stage, 0, 0))
+        Ok(best_trial(&self.reader.env, &run, &epochs, &pool, &|stage, _, _| watch(stage, 0, 0))
             .map(|(_, fit)| fit.loss))
     }
 
@@ -197,9 +199,14 @@ impl Pipeline<'_> {
         if self.reader.is_dry() {
             return Ok(run);
         }
-        let pool = Pool::new(Pool::default_threads(1));
-        let best =
-            best_trial(&run, &lengths(&run, settings.epochs.is_none()), &pool, &self.stage_watch());
+        let pool = self.reader.env.pool();
+        let best = best_trial(
+            &self.reader.env,
+            &run,
+            &lengths(&run, settings.epochs.is_none()),
+            &pool,
+            &self.stage_watch(),
+        );
         if let Some(&(epochs, _)) = best.as_ref().filter(|_| !is_too_long(&run))
             && let Ok(spec) = settings.clone().epochs(epochs).build(&run.data)
         {
@@ -217,11 +224,11 @@ impl Pipeline<'_> {
 }
 
 /// [`Pipeline::select`] for a run on features, whose length no trial changes.
-pub(super) fn calibrate(run: &mut Run, pool: &Pool, watch: &StageWatch<'_>) {
+pub(super) fn calibrate(env: &Env, run: &mut Run, pool: &Pool, watch: &StageWatch<'_>) {
     if applies(&run.spec) {
         record_findings(
             run,
-            best_trial(run, &lengths(run, false), pool, watch).map(|(_, fit)| fit),
+            best_trial(env, run, &lengths(run, false), pool, watch).map(|(_, fit)| fit),
         );
     }
 }
@@ -303,6 +310,7 @@ fn lengths(run @ Run { spec, .. }: &Run, may_shorten: bool) -> Vec<u64> {
 }
 
 fn best_trial(
+    env: &Env,
     run: &Run,
     lengths: &[u64],
     pool: &Pool,
@@ -323,7 +331,7 @@ fn best_trial(
     let after_epoch = || watch(Stage::Select, done.fetch_add(1, Ordering::Relaxed), all);
     for epochs in lengths.iter().copied().rev() {
         let held_out: Option<Vec<_>> = pool
-            .map(&folds, |fold| fold.run(run, epochs, workers, &after_epoch))
+            .map(&folds, |fold| fold.run(env, run, epochs, workers, &after_epoch))
             .into_iter()
             .collect();
         let fit = Findings::of(spec, held_out?)?;

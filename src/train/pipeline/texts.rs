@@ -60,7 +60,10 @@ impl Pipeline<'_> {
         &self,
         check_time: impl Fn(f64) -> Result<(), SpecArgsError>,
     ) -> Result<Data, SpecArgsError> {
-        let typed = self.typed_encoder().map(resolve_for_text).transpose()?;
+        let typed = self
+            .typed_encoder()
+            .map(|features| resolve_for_text(&self.reader.env, features))
+            .transpose()?;
         let table = self.read_and_show()?;
         let Some(texts) = table.texts() else { return Ok(table) };
         let encoder = typed.unwrap_or_else(|| self.default_encoder(texts));

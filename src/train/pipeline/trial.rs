@@ -4,6 +4,7 @@ use ndarray::{Array2, Axis};
 
 use crate::{
     data::{Data, Fold, Label, gather},
+    env::Env,
     events::Stage,
     ff::{Answers, Network, NetworkSpec, Target, Validation, Workers},
     model::{Fit, HeldOut, begin_like},
@@ -22,11 +23,12 @@ pub(crate) type StageWatch<'a> = dyn Fn(Stage, usize, usize) -> bool + Sync + 'a
 
 /// Trains a run without scoring or storing it. `None` if it diverges, or if `after_epoch` returns false.
 pub(super) fn fit_network(
+    env: &Env,
     run: &Run,
     workers: &dyn Workers,
     after_epoch: &dyn Fn() -> bool,
 ) -> Option<Network> {
-    let mut training = Sequential::new(run.spec.clone(), Schedule::new(run, 1).ok()?);
+    let mut training = Sequential::new(run.spec.clone(), Schedule::new_in(env, run, 1).ok()?);
     let plan = run.spec.run_plan();
     for chapter in 0..plan.chapters() {
         training.chapter(chapter, workers).ok()?;
@@ -91,13 +93,14 @@ impl TrainingFold {
     /// `None` if the settings do not fit the smaller set, or the training diverges.
     pub(super) fn run(
         &self,
+        env: &Env,
         whole: &Run,
         epochs: u64,
         workers: &dyn Workers,
         after_epoch: &dyn Fn() -> bool,
     ) -> Option<TrialAnswers> {
         let run = self.smaller_run(whole, epochs)?;
-        let network = fit_network(&run, workers, after_epoch)?;
+        let network = fit_network(env, &run, workers, after_epoch)?;
         Some(self.answer(&run.spec, &network, &whole.data, workers))
     }
 

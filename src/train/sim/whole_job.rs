@@ -11,6 +11,7 @@ use super::{
 use crate::{
     backbone::{blob_of, compact_blob},
     data::{BackboneId, Data, SampleKind},
+    env::Env,
     model::{OodDetector, baseline_file},
     spec::{Run, Spec, checkpoint::checkpoints_len, feature_count, photo_macs, weights},
 };
@@ -65,11 +66,11 @@ pub(crate) struct QuickModel {
 
 impl QuickModel {
     /// The quick model of a run which is prepared in full.
-    pub(crate) fn of(spec: &Spec) -> Option<Self> {
+    pub(crate) fn of(env: &Env, spec: &Spec) -> Option<Self> {
         Some(Self {
             backbone: spec.quick_backbone()?.clone(),
             is_late: spec.late_fit_inputs().is_some(),
-            bytes: baseline_file(spec).map_or(0, |file| file.len()),
+            bytes: baseline_file(env, spec).map_or(0, |file| file.len()),
         })
     }
 

@@ -12,7 +12,7 @@ use super::shared::{
     dry_run,
     error::CommandError,
 };
-use crate::{app::cli::JoinArgs, train::pipeline::budget::Budget};
+use crate::{app::cli::JoinArgs, env::Env, train::pipeline::budget::Budget};
 
 pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
     if args.node.output.dry_run {
@@ -30,7 +30,8 @@ fn run_dry(args: JoinArgs) -> Result<(), CommandError> {
     }
     let job = args.job(&given).threads(thread_count(args.node.threads, 1)?);
     job.check_sharing()?;
-    let previews_rooms = job.shares_features();
-    let budget = job.budget(false).map(|budget| Budget { previews_rooms, ..budget });
+    let previews_rooms = job.shares_features(Env::process());
+    let budget =
+        job.budget(Env::process(), false).map(|budget| Budget { previews_rooms, ..budget });
     dry_run::run(&job, &args.node.output, budget)
 }

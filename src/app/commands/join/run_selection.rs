@@ -16,6 +16,7 @@ use crate::{
         view::line,
     },
     data::Reading,
+    env::Env,
     events::{EventSink, notes::note},
     node::{
         JoinError,
@@ -87,7 +88,12 @@ pub(super) async fn choose(
 
 /// Looks for an invitation or a run on the network, then for a run on disk, then for a model that a helper offers.
 async fn find_named(network: &mut ffp2p_net::Config, run: &str) -> Result<Target, CommandError> {
-    let find = async |network: &mut ffp2p_net::Config| match find_joinable(network, Some(run)).await
+    let find = async |network: &mut ffp2p_net::Config| match find_joinable(
+        Env::process(),
+        network,
+        Some(run),
+    )
+    .await
     {
         // The locked machine may have nothing to do with this run.
         Err(locked @ JoinError::Locked { .. }) => {
@@ -98,7 +104,7 @@ async fn find_named(network: &mut ffp2p_net::Config, run: &str) -> Result<Target
     };
     match unlocking(network, find).await {
         Err(CommandError::NothingYet(nobody)) => {
-            Ok(Target::Run(match kept_by_name(network, run) {
+            Ok(Target::Run(match kept_by_name(Env::process(), network, run) {
                 Some(kept) => Choice::on_disk(kept),
                 None => Choice::Offered(Box::new(
                     find_offered(network, run).await?.ok_or(CommandError::NothingYet(nobody))?,
@@ -113,8 +119,8 @@ async fn find_offered(
     network: &ffp2p_net::Config,
     asked: &str,
 ) -> Result<Option<Offer>, JoinError> {
-    let lookout = Lookout::open(network).await?;
-    let mut all = Candidates::new(network);
+    let lookout = Lookout::open(Env::process(), network).await?;
+    let mut all = Candidates::new(Env::process(), network);
     all.add_past(past_runs(lookout.net()).await);
     let Some(run) = all.select(Some(asked))?.and_then(|chosen| chosen.run) else { return Ok(None) };
     Ok(find_offer(lookout.net(), run, |_| true).await)
@@ -134,9 +140,13 @@ fn resume_unfinished(
     sink: &mut dyn EventSink,
 ) -> Result<Choice, CommandError> {
     if runs.len() > 1 && !is_interactive {
-        return Err(several_unfinished(&runs).into());
+        return Err(several_unfinished(Env::process(), &runs).into());
     }
-    let run = if runs.len() > 1 { Some(prompt(runs, kept_as_text)?) } else { runs.pop() };
+    let run = if runs.len() > 1 {
+        Some(prompt(runs, |run| kept_as_text(Env::process(), run))?)
+    } else {
+        runs.pop()
+    };
     let text = match run {
         Some(_) => {
             "no run was found here: resuming the unfinished one on this machine; `ffp2p join --new` starts \
@@ -157,14 +167,14 @@ async fn discover_or_resume(
     node: &NodeArgs,
     sink: &mut dyn EventSink,
 ) -> Result<Target, CommandError> {
-    let mut around = discover_runs(network).await?;
+    let mut around = discover_runs(Env::process(), network).await?;
     // It may have been heard just now, and turn out to have no run.
     if around.awaits_a_peer() && around.locked.is_empty() {
-        around = discover_runs(network).await?;
+        around = discover_runs(Env::process(), network).await?;
     }
     while around.is_empty() {
         match unlock(network, &around.locked, "starts a run of your own")? {
-            Unlock::Typed => around = discover_runs(network).await?,
+            Unlock::Typed => around = discover_runs(Env::process(), network).await?,
             Unlock::Declined => return Ok(Target::Run(Choice::Flags)),
             Unlock::NotAsked => break,
         }
@@ -173,7 +183,7 @@ async fn discover_or_resume(
         return Ok(Target::Invitation(invitation));
     }
     let is_interactive = !node.output.json && std::io::stdin().is_terminal();
-    match around.joinable(network, None) {
+    match around.joinable(Env::process(), network, None) {
         Ok(Some(found)) => return Ok(target(found)),
         Ok(None) => {}
         Err(JoinError::Several(_)) if around.preparing.is_empty() => {
@@ -188,7 +198,8 @@ async fn discover_or_resume(
         );
         return Err(CommandError::Usage(text));
     }
-    let kept = if node.store.is_none() { resumable_runs(network) } else { Vec::new() };
+    let kept =
+        if node.store.is_none() { resumable_runs(Env::process(), network) } else { Vec::new() };
     // Somebody means a run that cannot be joined now, and digits must not stand in for it.
     if kept.is_empty()
         && (around.has_visitors
@@ -210,7 +221,7 @@ async fn ask_user(
     if runs.iter().filter(|run| run.is_unfinished() && !run.is_demonstration()).count() > 1 {
         runs.retain(|run| run.is_unfinished() && !run.is_demonstration());
     }
-    add_details(&mut runs, network).await;
+    add_details(Env::process(), &mut runs, network).await;
     if is_interactive {
         return prompt(runs, FoundRun::in_words).map(Choice::on_network);
     }

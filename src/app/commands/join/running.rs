@@ -19,8 +19,8 @@ use crate::{
         },
         own_program::GO,
     },
+    env::Env,
     node::{Control, Departure, Dismissal, Ending, Fits, Node, NodeError},
-    system::context::is_paused,
 };
 
 /// Completes when the node is to leave its run.
@@ -100,7 +100,7 @@ fn wait_for_eof(control: &mpsc::Sender<Control>, siblings: &mpsc::Sender<NodeId>
             // Fails only once the node has ended.
             let _ = siblings.blocking_send(NodeId(key.0));
         }
-        if line.trim_ascii_end() == GO.as_bytes() && !is_paused() {
+        if line.trim_ascii_end() == GO.as_bytes() && !Env::process().is_paused() {
             let _ = control.blocking_send(Control::Resume);
         }
         line.clear();

@@ -12,6 +12,7 @@ use crate::{
     },
     cache::Cache,
     data::{PRIVATE, Reading, Source},
+    env::Env,
     events::EventSink,
     job::{Mode, PreparedJob},
     node::{
@@ -107,7 +108,10 @@ impl Choice {
     }
 
     pub(super) fn on_disk(kept: KeptRun) -> Self {
-        Self::Existing(Box::new(Candidate { found: as_found(&kept), kept: Some(kept) }))
+        Self::Existing(Box::new(Candidate {
+            found: as_found(Env::process(), &kept),
+            kept: Some(kept),
+        }))
     }
 }
 
@@ -127,8 +131,13 @@ pub(super) async fn load(
             load_existing(*candidate, args, given, &node, network, sink).await
         }
         Choice::Offered(offer) => {
-            let fetched =
-                offer.fetch_checkpoints(Lookout::open(network).await?.net(), sink).await?;
+            let fetched = offer
+                .fetch_checkpoints(
+                    Env::process(),
+                    Lookout::open(Env::process(), network).await?.net(),
+                    sink,
+                )
+                .await?;
             aim(network, offer.network_id());
             let inputs = Inputs::ModelOnly { spec: Box::new(offer.spec().clone()), samples: None };
             Ok(SelectedRun {
@@ -171,7 +180,7 @@ async fn load_existing(
     };
     let announce = |kept: &KeptRun| {
         let run = announcement(name.clone(), kept.data().as_deref());
-        Announcement::start(node, run, None, None, sink.gauge())
+        Announcement::start(Env::process(), node, run, None, None, sink.gauge())
     };
     let announcement = kept.as_ref().filter(is_guarded).map(announce);
     let is_resumed = kept.is_some();
@@ -180,10 +189,19 @@ async fn load_existing(
         || kept.as_ref().is_some_and(|kept| kept.is_complete() && kept.data().is_none());
     let mut arrival = None;
     let inputs = match is_complete && skips_data(&found, args, given) {
-        true => load_for_model(&found, kept.as_ref(), network, sink).await?,
-        false => load_run(found, kept, given, network, may_download, Some(&mut arrival), sink)
-            .await?
-            .into(),
+        true => load_for_model(Env::process(), &found, kept.as_ref(), network, sink).await?,
+        false => load_run(
+            Env::process(),
+            found,
+            kept,
+            given,
+            network,
+            may_download,
+            Some(&mut arrival),
+            sink,
+        )
+        .await?
+        .into(),
     };
     Ok(SelectedRun {
         is_resumed,
@@ -205,9 +223,9 @@ async fn prepare(
 ) -> Result<SelectedRun, CommandError> {
     let mode = if is_demonstration { Mode::Demonstration(node) } else { Mode::Node(node) };
     // This blocks only the command's own thread, which is none of the runtime's workers.
-    let prepared = args.job(given).prepare(mode, sink)?;
+    let prepared = args.job(given).prepare(Env::process(), mode, sink)?;
     let PreparedJob { config, run, name, ticket, announcement, .. } =
-        prepared.or_federated_run(node, sink).await?;
+        prepared.or_federated_run(Env::process(), node, sink).await?;
     Ok(SelectedRun {
         is_new: true,
         had_workers: false,

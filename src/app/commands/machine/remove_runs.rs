@@ -18,6 +18,7 @@ use crate::{
         view::{line, remark},
     },
     cache::owned_files,
+    env::Env,
     node::{
         joining::{network::endpoint::Online, search::discover_runs},
         lifecycle::stopping::withdraw_recorded,
@@ -42,7 +43,7 @@ pub(crate) fn remove_runs(
     names: &[String],
     args: &RunsArgs,
 ) -> Result<(), CommandError> {
-    let catalogue = Catalogue::of_user();
+    let catalogue = Catalogue::of(Env::process());
     let index = catalogue.read();
     let mut runs = state.runs();
     let known: BTreeSet<Hash> =
@@ -80,7 +81,7 @@ pub(crate) fn remove_runs(
     }
     ids.iter().for_each(|id| mark(*id, true));
     for entry in &entries {
-        HelpedRuns::of_user().iter().for_each(|helped| helped.erase_inputs(entry));
+        HelpedRuns::of(Env::process()).iter().for_each(|helped| helped.erase_inputs(entry));
         let rest = match &entry.scope.storage {
             Storage::Default => continue,
             Storage::Folder(folder) => format!("; its checkpoints stay in {}", shown(folder)),
@@ -127,10 +128,10 @@ fn withdraw(
     let network = args.network.visitor()?;
     // Peers are told only of a limited number, so the latest come last.
     entries.reverse();
-    entries.retain(|entry| withdraw_recorded(catalogue, entry, &network));
+    entries.retain(|entry| withdraw_recorded(Env::process(), catalogue, entry, &network));
     if !entries.is_empty()
-        && let Err(error) =
-            Online::start(&network).and_then(|online| online.block_on(discover_runs(&network)))
+        && let Err(error) = Online::start(Env::process(), &network)
+            .and_then(|online| online.block_on(discover_runs(Env::process(), &network)))
     {
         remark(&format!("no helper could be told: {error}"));
     }

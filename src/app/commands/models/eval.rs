@@ -20,6 +20,7 @@ use crate::{
         },
     },
     data::{Data, Reading, Remark, Source, counted, listed_names},
+    env::Env,
     events::{
         Event, Stage,
         progress::{JobProgress, Progress},
@@ -64,7 +65,7 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     require_backbone_of_file(&model)?;
     let mut sink = JobProgress::new(view::for_command(args.json, false)).after_a_second();
     let data = {
-        let reader = Reader::for_spec(&model.spec, &mut sink);
+        let reader = Reader::for_spec(Env::process(), &model.spec, &mut sink);
         let read = || reader.read_unseen(&model.spec, &request, args.test_share);
         reader.following_changes(&request.source, read)?
     };
@@ -73,7 +74,12 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     let mismatch = |error| CommandError::Usage(format!("--data {}: {error}", args.data));
     if !model.spec.target().is_class() {
         let measured = model
-            .measure(&data, &pool, &mut Progress::new(&mut sink).watch(Stage::Evaluate))
+            .measure(
+                Env::process(),
+                &data,
+                &pool,
+                &mut Progress::new(Env::process(), &mut sink).follow(Stage::Evaluate),
+            )
             .map_err(mismatch)?;
         data.check().map_err(|error| CommandError::Failed(error.to_string()))?;
         drop(sink);
@@ -82,7 +88,13 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     }
     let labels = known_labels_in(&model.spec, &data).map_err(mismatch)?;
     let judged = model
-        .results(&data, &labels, &pool, &mut Progress::new(&mut sink).watch(Stage::Evaluate))
+        .results(
+            Env::process(),
+            &data,
+            &labels,
+            &pool,
+            &mut Progress::new(Env::process(), &mut sink).follow(Stage::Evaluate),
+        )
         .map_err(mismatch)?;
     data.check().map_err(|error| CommandError::Failed(error.to_string()))?;
     // Flushes the progress notes before the result.
@@ -100,7 +112,9 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
         report(&model, &data, &judged, unknown, args.json);
     }
     if !args.json {
-        columns::importance(&model, &data, &pool).iter().for_each(|text| line(text));
+        columns::importance(Env::process(), &model, &data, &pool)
+            .iter()
+            .for_each(|text| line(text));
     }
     let names = model.spec.form.names(model.spec.network.classes);
     if let Some(path) = &args.confusion {

@@ -17,6 +17,7 @@ use crate::{
             layout::{self, StatusLine},
         },
     },
+    env::Env,
     events::{Event, EventSink, Note, Topic, notes::note, progress::JobProgress},
     job::check_out,
     model::{FileKind, Model, Which, check_transformers_folder},
@@ -44,7 +45,7 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
         (None, Some(dir)) => from_store(dir, &args, &mut *sink)?,
         (None, None) => {
             let network = network.insert(args.network.visitor()?);
-            online = Online::start(network)?;
+            online = Online::start(Env::process(), network)?;
             online.block_on(from_anywhere(&args, network, &mut *sink))?
         }
     };
@@ -67,7 +68,7 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
             Note::about(Topic::Task, "preparing a head for transformers, which can take minutes"),
         );
     }
-    if let Some(caveat) = model.write_ordered(&args.out, format, &[])? {
+    if let Some(caveat) = model.write_ordered(Env::process(), &args.out, format, &[])? {
         view::remark(&caveat);
     }
     args.trained_by.iter().try_for_each(|path| model.save_trained_by(path))?;
@@ -147,7 +148,7 @@ fn from_store(
 ) -> Result<Model, CommandError> {
     let (spec, stores) = run_in_store(dir, args.run.as_deref())?;
     check_out(out_file(args), &spec, args.which)?;
-    let model = assemble(&spec, &stores, args.now, args.which)?;
+    let model = assemble(Env::process(), &spec, &stores, args.now, args.which)?;
     // Scripts read a single object here.
     if !args.json {
         note(
@@ -186,5 +187,5 @@ async fn from_anywhere(
         awaits_start: args.wait,
         check: &check,
     };
-    unlocking(network, async |network| export(network, query, sink).await).await
+    unlocking(network, async |network| export(Env::process(), network, query, sink).await).await
 }

@@ -12,6 +12,7 @@ use crate::{
         },
     },
     data::{Data, Source, listed_names},
+    env::Env,
     events::reports::Report,
     ff::Metrics,
     model::{
@@ -82,7 +83,7 @@ pub(super) fn report(
                 listed_names(&unknown)
             ));
         }
-        columns::importance(model, data, pool).iter().for_each(|text| line(text));
+        columns::importance(Env::process(), model, data, pool).iter().for_each(|text| line(text));
     }
     if let Some(path) = &args.plot {
         save(

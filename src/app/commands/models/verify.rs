@@ -12,6 +12,7 @@ use crate::{
         view,
     },
     data::{Data, PRIVATE, Reading, Source, kind_of},
+    env::Env,
     events::{
         EventSink, Note, Topic,
         notes::{note, report_data},
@@ -53,7 +54,8 @@ pub(crate) fn run(args: VerifyArgs) -> Result<(), CommandError> {
         None => Which::Tuned,
     };
     let options = TrainOptions { threads, stop: signals.flag(), ..TrainOptions::default() };
-    let (again, _) = train_and_store(&run, options, which, &JobControl::new(), &mut sink)?;
+    let (again, _) =
+        train_and_store(Env::process(), &run, options, which, &JobControl::new(), &mut sink)?;
     if let Some(difference) = difference(&model, &again) {
         return Err(CommandError::Failed(format!(
             "{} is not what its run gives: {difference}; {CAUSES}",
@@ -80,7 +82,7 @@ fn run_of(model: &Model, args: &VerifyArgs, sink: &mut dyn EventSink) -> Result<
     } else if args.init.is_none() {
         require_initial_weights(&model.spec)?;
     }
-    Ok(with_local_start_model(run, args.init.as_deref())?)
+    Ok(with_local_start_model(Env::process(), run, args.init.as_deref())?)
 }
 
 /// Makes the quick model of an ensemble's run again. Without the photos, the run's own copy has to do.
@@ -90,14 +92,14 @@ fn restore_quick_model(
     args: &VerifyArgs,
     sink: &mut dyn EventSink,
 ) -> Result<(), CommandError> {
-    if args.data.is_none() && baseline_file(&tuning.spec).is_some() {
+    if args.data.is_none() && baseline_file(Env::process(), &tuning.spec).is_some() {
         note(
             sink,
             "the quick model is compared with the run's copy; with --data, it is trained again too",
         );
         return Ok(());
     }
-    if refit_quick_model(tuning, &run_of(quick, args, sink)?) {
+    if refit_quick_model(Env::process(), tuning, &run_of(quick, args, sink)?) {
         return Ok(());
     }
     Err(CommandError::Failed(format!(
@@ -132,10 +134,10 @@ fn data_of(
             .with_target(args.target.as_deref())?
             .with_label_columns(&args.repeated_target.label_columns);
         require_backbone_of_file(model)?;
-        let reader = Reader::for_spec(spec, sink).without_index();
+        let reader = Reader::for_spec(Env::process(), spec, sink).without_index();
         return Ok(reader.surviving_changes(&request.source, || reader.read_for(spec, &request))?);
     }
-    local_data(&spec.data)?.ok_or_else(|| {
+    local_data(Env::process(), &spec.data)?.ok_or_else(|| {
         let model = shown_path(&args.model);
         let kind = kind_of(&spec.data);
         CommandError::Usage(format!(

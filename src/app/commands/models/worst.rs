@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::{
     app::{commands::shared::error::CommandError, view},
     data::{Data, Reading, counted, memory},
+    env::Env,
     events::EventSink,
     model::{
         Model, WrongAnswer,
@@ -53,7 +54,7 @@ pub(super) fn on_training_photos(
     }
     let request = request.with_reading(Reading { test_only: false, ..request.reading.clone() });
     let spec = &model.spec;
-    let reader = Reader::for_spec(spec, &mut sink);
+    let reader = Reader::for_spec(Env::process(), spec, &mut sink);
     let source = &request.source;
     let data = match (spec.form.backbone(), spec.form.frame()) {
         (Some(_), _) => reader.surviving_changes(source, || reader.read_for(spec, &request))?,
@@ -74,7 +75,7 @@ pub(super) fn on_training_photos(
     memory::require(data.sample_count() as u64 * photo_bytes as u64)
         .map_err(|error| CommandError::Failed(error.to_string()))?;
     let mut judged = Vec::new();
-    for fold in judge_folds::<CommandError>(&data, &folds, &mut sink) {
+    for fold in judge_folds::<CommandError>(Env::process(), &data, &folds, &mut sink) {
         judged.extend(fold?);
     }
     // Clears the progress before the notes.

@@ -19,6 +19,7 @@ use crate::{
         commands::shared::{error::CommandError, job::command_job},
         view,
     },
+    env::Env,
     events::progress::JobProgress,
     job::{Job, Mode},
     project::Project,
@@ -42,7 +43,7 @@ pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), Comman
     let _awake = Awake::new("training");
     let mut sink = JobProgress::new(view::for_stdout(true)).with_review(true);
     sink.expect_within(job.time);
-    let job = job.open(Mode::Project(&network.visitor()?), || (), &mut sink)?;
+    let job = job.open(Env::process(), Mode::Project(&network.visitor()?), || (), &mut sink)?;
     has_begun.store(true, Ordering::Relaxed);
     Ok(job.train(stop, &mut sink).map(drop)?)
 }

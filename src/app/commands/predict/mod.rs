@@ -21,9 +21,10 @@ use super::shared::{
 use crate::{
     app::{cli::PredictArgs, view},
     data::is_container,
+    env::Env,
     model::bulk::{Inference, Session},
     spec::{Spec, name_of},
-    system::{context::Context, pool::Pool},
+    system::pool::Pool,
     text::{shown_path, thousands},
 };
 use answers::Answers;
@@ -58,25 +59,24 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     }
     let mut sorting =
         args.sort.as_deref().map(|out| Sorting::begin(&model, &args, out)).transpose()?;
-    let inference = Inference::new(Arc::clone(&model), args.fast)?;
+    let inference = Inference::new(Env::process(), Arc::clone(&model), args.fast)?;
     let sharing =
         args.is_shared().then(|| Sharing::start(&model, &args, progress.gauge())).transpose()?;
     let watch = |count| progress.update(count);
-    let mut session = Session::new(inference, pool, &watch);
+    let env = Env::process().interruptible();
+    let mut session = Session::new(&env, inference, pool, &watch);
     open_journal(&mut session, &args);
     sharing.iter().for_each(|sharing| sharing.attach(&mut session));
     progress.mention_pause();
-    let outcome = Context::current().cancellable(|| {
-        if is_table {
-            (rows::answer(&session, &args, &mut answers), None)
-        } else {
-            (None, images::answer(&session, &args, &mut answers, sorting.as_mut()))
-        }
-    });
+    let (written, photo_table) = if is_table {
+        (rows::answer(&session, &args, &mut answers), None)
+    } else {
+        (None, images::answer(&session, &args, &mut answers, sorting.as_mut()))
+    };
     let computed = session.computed();
     progress.counter().clear();
     sharing.into_iter().for_each(Sharing::end);
-    let (written, photo_table) = outcome.map_err(|_| CommandError::Failed(DISK_FULL.to_owned()))?;
+    env.check().map_err(|_| CommandError::Failed(DISK_FULL.to_owned()))?;
     let has_sorted = sorting.map_or(Ok(false), Sorting::finish)?;
     answers.print_summary(computed);
     let out = args.out.as_deref();

@@ -16,12 +16,12 @@ use crate::{
         cli::PredictArgs,
         view::{self, Counter},
     },
+    env::Env,
     events::{
         Stage,
         progress::{Gauge, Prepared},
     },
     model::{Model, bulk::Count},
-    system::context::{Context, is_paused},
     text::duration,
 };
 
@@ -74,14 +74,14 @@ impl Progress {
         // The advice is to interrupt the job.
         self.advice.lock().take();
         if self.is_out_full() {
-            Context::current().control().cancel();
+            Env::process().control().cancel();
         } else if self.out.is_some() || self.counter.elapsed() >= WARM_UP {
             self.unsaved_warning.call_once(|| self.counter.above(|| view::remark(UNSAVED)));
         }
     }
 
     pub(super) fn mention_pause(&self) {
-        if is_paused() {
+        if Env::process().is_paused() {
             self.counter.above(|| {
                 view::remark("this machine is paused: the job waits until `ffp2p resume`")
             });

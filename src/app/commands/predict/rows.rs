@@ -12,6 +12,7 @@ use crate::{
     app::{cli::PredictArgs, commands::shared::error::CommandError, view},
     backbone::FeaturesError,
     data::{Column, DataError, Hints, PredictionInput, PredictionRecord, listed_names},
+    env::Env,
     model::{Model, RowAnswers, bulk::Session},
     text::shown_path,
 };
@@ -79,7 +80,7 @@ pub(super) fn answer_texts(
     let texts = Vec::from_iter(texts.iter().map(String::as_str));
     let missing = vec![f64::NAN; Column::fields(inputs).count()];
     let (prediction, note) = model
-        .answer_texts(&missing, &texts)
+        .answer_texts(Env::process(), &missing, &texts)
         .map_err(|error| CommandError::Usage(format!("--text: {error}")))?;
     let others = Column::by_source(Column::before_texts(inputs));
     let others = Vec::from_iter(others.map(|column| Column::source(column).to_owned()));

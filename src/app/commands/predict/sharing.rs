@@ -14,6 +14,7 @@ use crate::{
             signals::{self, Signals},
         },
     },
+    env::Env,
     events::progress::Gauge,
     job::invite_helpers,
     model::{
@@ -80,7 +81,7 @@ impl Sharing {
         gauge: Gauge,
     ) -> Result<Self, CommandError> {
         let signals = Signals::listen_as_node()?;
-        let served = ServedModel::new(model).map_err(|error| {
+        let served = ServedModel::new(Env::process(), model).map_err(|error| {
             CommandError::Usage(format!("{error}, so it cannot be shared; leave that flag out"))
         })?;
         let mut network = args.network.node()?;
@@ -88,7 +89,7 @@ impl Sharing {
         // `status` and `stop` reach the job only through the network.
         network.allowed.iter_mut().for_each(|allowed| allowed.insert(network.machine.id()));
         network.check().map_err(NodeError::from)?;
-        let runtime = Online::start(&network)?;
+        let runtime = Online::start(Env::process(), &network)?;
         let exposure = match args.share_photos {
             true => leaving_note("model and the downscaled photos", "", &network),
             false => leaving_note(
@@ -99,14 +100,22 @@ impl Sharing {
         };
         let model = served.blob();
         let owner = Arc::new(
-            invite_helpers(&network, exposure, args.audit, &mut to_stderr).with_model(served),
+            invite_helpers(Env::process(), &network, exposure, args.audit, &mut to_stderr)
+                .with_model(served),
         );
         let name = args.name.clone().unwrap_or_else(|| job_name(&args.files[0]));
-        let stamp = Catalogue::of_user().begin_prediction();
+        let stamp = Catalogue::of(Env::process()).begin_prediction();
         let job = prediction_announcement(name);
         let announcement = runtime.block_on(async {
-            Announcement::start(&network, job, Some(stamp), Some(Arc::clone(&owner)), gauge)
-                .on_withdrawal(|| signals::exit())
+            Announcement::start(
+                Env::process(),
+                &network,
+                job,
+                Some(stamp),
+                Some(Arc::clone(&owner)),
+                gauge,
+            )
+            .on_withdrawal(|| signals::exit())
         });
         Ok(Self { owner, model, announcement, runtime, _signals: signals })
     }

@@ -12,6 +12,7 @@ use crate::{
         view,
     },
     data::{Reading, Source},
+    env::Env,
     model::{Explanation, Model, bulk::read_photo, report::mistakes::PhotoPaths},
     system::pool::Pool,
     text::shown_path,
@@ -66,7 +67,8 @@ fn name_nearest(
         view::remark("only a quick model can name similar photos; --data is not used");
         return Ok(());
     };
-    let data = pipeline::read_for(&spec, source, Reading::default(), &mut |_: &_| ())?;
+    let data =
+        pipeline::read_for(Env::process(), &spec, source, Reading::default(), &mut |_: &_| ())?;
     let paths = PhotoPaths::of(source);
     for sample in explanation.nearest(&data, Explanation::NEAREST) {
         let class = &data.names()[usize::from(data.train_split().labels()[sample])];

@@ -16,6 +16,7 @@ use ffp2p_net::{Allowed, Config, Secret};
 use super::error::CommandError;
 use crate::{
     app::{cli::NetworkArgs, own_program::SECRET_VARIABLE},
+    env::Env,
     node::{
         JoinError,
         joining::network::{defaults::machine_identity, endpoint::is_restricted},
@@ -139,7 +140,12 @@ pub(crate) fn enforce_recorded_guards(
         let typed = prompt("this run is locked; its secret: ")?.filter(|text| !text.is_empty());
         network.secret = typed.as_deref().map(derive).transpose()?;
     }
-    Ok(Guard::enforce(disk, network.secret.is_some(), is_restricted(network, run), siblings)?)
+    Ok(Guard::enforce(
+        disk,
+        network.secret.is_some(),
+        is_restricted(Env::process(), network, run),
+        siblings,
+    )?)
 }
 
 /// Asks again if a typed secret is too short.

@@ -12,6 +12,7 @@ use crate::{
         view::{self, layout::StatusLine},
     },
     backbone::{Backbone, initial_weights, weights_file},
+    env::Env,
     events::{Event, EventSink, notes::note},
     job::prepare_with_best_weights,
     model::Model,
@@ -33,7 +34,8 @@ pub(crate) fn supply(network: Option<&Config>) -> Supply<'_> {
 /// The run that the flags describe, for a command that only measures it. Notes go to standard error.
 pub(crate) fn prepare_to_measure(args: SpecFlags) -> Result<Run, CommandError> {
     let given = args.read()?;
-    let run = prepare_with_best_weights(&given, None, supply(None), &mut to_stderr)?;
+    let run =
+        prepare_with_best_weights(Env::process(), &given, None, supply(None), &mut to_stderr)?;
     pixel_note(&given, &run.data).into_iter().for_each(|message| note(&mut to_stderr, message));
     Ok(run)
 }
@@ -43,13 +45,15 @@ pub(crate) fn prepare_to_simulate(
     args: SpecFlags,
     times_steps: bool,
 ) -> Result<(Run, Option<QuickModel>), CommandError> {
-    let Some((run, quick_model)) = rehearse_tuning(&args.clone().read()?, &mut to_stderr)? else {
+    let Some((run, quick_model)) =
+        rehearse_tuning(Env::process(), &args.clone().read()?, &mut to_stderr)?
+    else {
         let run = prepare_to_measure(args)?;
-        let quick_model = QuickModel::of(&run.spec);
+        let quick_model = QuickModel::of(Env::process(), &run.spec);
         return Ok((run, quick_model));
     };
     if times_steps {
-        load_backbone(&run.spec, supply(None), &mut to_stderr)?;
+        load_backbone(Env::process(), &run.spec, supply(None), &mut to_stderr)?;
     }
     Ok((run, quick_model))
 }
@@ -59,27 +63,33 @@ pub(crate) fn require_backbone(
     model: &Model,
     network: Option<&Config>,
 ) -> Result<(), CommandError> {
-    Ok(model.specs().try_for_each(|spec| load_backbone(&spec, supply(network), &mut to_stderr))?)
+    Ok(model.specs().try_for_each(|spec| {
+        load_backbone(Env::process(), &spec, supply(network), &mut to_stderr)
+    })?)
 }
 
 /// The same for a model file that the user has named.
 pub(crate) fn require_backbone_of_file(model: &Model) -> Result<(), CommandError> {
     let supply = Supply { is_users_choice: true, ..supply(None) };
-    Ok(model.specs().try_for_each(|spec| load_backbone(&spec, supply, &mut to_stderr))?)
+    Ok(model
+        .specs()
+        .try_for_each(|spec| load_backbone(Env::process(), &spec, supply, &mut to_stderr))?)
 }
 
 /// The same for whichever model a run ends with: its own, its quick one, or both.
 pub(crate) fn require_backbones_of_run(spec: &Spec, network: &Config) -> Result<(), CommandError> {
-    load_backbone(spec, supply(Some(network)), &mut to_stderr)?;
+    load_backbone(Env::process(), spec, supply(Some(network)), &mut to_stderr)?;
     let of_quick = spec.baseline().map(|baseline| &baseline.backbone);
     let load = |_: &mut dyn EventSink| of_quick.map(Backbone::cached).transpose();
-    Ok(with_backbone(supply(Some(network)), &mut to_stderr, load).map(drop)?)
+    Ok(with_backbone(Env::process(), supply(Some(network)), &mut to_stderr, load).map(drop)?)
 }
 
 /// Makes sure that the pretrained weights from which a model was tuned are here, if they are on the hub.
 pub(crate) fn require_initial_weights(spec: &Spec) -> Result<(), CommandError> {
-    let load = |_: &mut dyn EventSink| initial_weights(spec).as_ref().map(weights_file).transpose();
-    Ok(with_backbone(supply(None), &mut to_stderr, load).map(drop)?)
+    let load = |_: &mut dyn EventSink| {
+        initial_weights(spec).as_ref().map(|id| weights_file(Env::process(), id)).transpose()
+    };
+    Ok(with_backbone(Env::process(), supply(None), &mut to_stderr, load).map(drop)?)
 }
 
 pub(crate) fn to_stderr(event: &Event) {

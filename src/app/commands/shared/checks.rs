@@ -6,8 +6,9 @@ use ffp2p_files::output_file;
 
 use super::error::CommandError;
 use crate::{
+    env::Env,
     model::{FileKind, Model},
-    system::{context::Context, pool::Pool},
+    system::pool::Pool,
     text::shown_path,
 };
 
@@ -21,7 +22,7 @@ pub(crate) fn thread_count(asked: Option<usize>, nodes: usize) -> Result<usize, 
     match asked {
         None => Ok(Pool::default_threads(nodes)),
         Some(threads) if (1..=MAX_THREADS).contains(&threads) => {
-            Context::limit_process_threads(threads * nodes);
+            Env::process().limit_threads(threads * nodes);
             Ok(threads)
         }
         Some(threads) => {

@@ -7,6 +7,7 @@ use crate::{
         view::{layout::field, line},
     },
     data::{Task, counted},
+    env::Env,
     events::{
         Event,
         progress::JobProgress,
@@ -30,8 +31,12 @@ pub(crate) fn run(
     let out = output.out.as_deref();
     out.map_or(Ok(()), check_ending)?;
     let view = if output.json { Box::new(|_: &Event| ()) } else { output.view() };
-    let (report, spec) =
-        dry_run(job.config.clone(), budget, &mut JobProgress::new(view).after_a_second())?;
+    let (report, spec) = dry_run(
+        Env::process(),
+        job.config.clone(),
+        budget,
+        &mut JobProgress::new(view).after_a_second(),
+    )?;
     spec.map_or(Ok(()), |spec| check_out(out, &spec, Which::Best))?;
     if output.json {
         line(&Report::DryRun(report).to_json());

@@ -8,6 +8,7 @@ use crate::{
     app::{cli::OutputArgs, view},
     cache::Cache,
     data::{Remark, SplitRecord},
+    env::Env,
     events::{Event, EventSink, Note, NoteKind, Topic, progress::Gauge},
     ff::{Metric, Metrics},
     model::report::{
@@ -113,13 +114,10 @@ impl RunNotes {
 
     /// Suggests `--tune` at the end, or compares its result with the quick model.
     pub(crate) fn judge_photos(&mut self, given: &RunConfig, run: &Run, threads: usize) {
-        self.first.extend(baseline_note(run));
-        self.quick_score = baseline_score(run);
-        self.verdict = Verdict::of(given, run, threads).map(|verdict| PendingVerdict {
-            verdict,
-            last_epoch: run.spec.epochs,
-            accuracy: None,
-        });
+        self.first.extend(baseline_note(Env::process(), run));
+        self.quick_score = baseline_score(Env::process(), run);
+        self.verdict = Verdict::of(Env::process(), given, run, threads)
+            .map(|verdict| PendingVerdict { verdict, last_epoch: run.spec.epochs, accuracy: None });
     }
 
     /// Says at the end what the accuracy hides.

@@ -14,6 +14,7 @@ use super::{
 use crate::{
     backbone::FeaturesError,
     data::{PredictionInput, PredictionRecord},
+    env::Env,
     model::{AnswerForm, Model, PredictError, Prediction, RowAnswers, UNLIKE},
     project::Project,
     system::pool::Pool,
@@ -79,7 +80,7 @@ pub(super) fn for_row(session: &Session, model: &Model, table: &[u8]) -> Result<
     let answered = PredictionInput::open(&file, &model.spec.form.table, &model.spec.hints())?
         .each_block(|block| {
             if first.is_none() && block.samples().count() > 0 {
-                first = Some(model.answer_block(block, &Pool::new(1))?);
+                first = Some(model.answer_block(Env::process(), block, &Pool::new(1))?);
             }
             Ok::<_, FeaturesError>(())
         });
@@ -111,7 +112,7 @@ pub(super) fn for_table(
     let mut csv = input.answered_header(&columns);
     let mut shown = Vec::new();
     let answered = input.each_block(|block| {
-        let RowAnswers { probabilities: outputs, notes } = model.answer_block(block, &pool)?;
+        let RowAnswers { probabilities: outputs, notes } = model.answer_block(Env::process(), block, &pool)?;
         for PredictionRecord { line, sample, .. } in block.records().take(SHOWN_ROWS - shown.len()) {
             shown.push(match sample {
                 Ok(row) => json!({ "line": line, "words": form.in_words(outputs.row(row)), "note": notes[row] }),

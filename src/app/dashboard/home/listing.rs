@@ -18,6 +18,7 @@ use super::{
 use crate::{
     backbone::{Fallback, HubFile, NetworkChoice, missing_networks},
     data::{Column, listed_names},
+    env::Env,
     model::outputs_in_words,
     project::{MAX_UNDO_STEPS, Project, Step, Trained, TrainingJob},
     spec::{Features, MANY_PHOTOS, siglip},
@@ -53,7 +54,7 @@ fn step(step: &Step) -> Value {
 /// The projects, their models, and the models in other stored runs.
 pub(super) fn overview(session: &Session) -> Value {
     let projects = session.projects().list();
-    let runs = kept_runs();
+    let runs = kept_runs(Env::process());
     let pulse = pulse(session, &projects);
     let listed = projects.iter().map(|project| {
         let classes = project.classes();
@@ -84,7 +85,7 @@ pub(super) fn overview(session: &Session) -> Value {
 
     let helping = session.helper().as_ref().map(Helper::overview);
     for run in runs.iter().filter(|run| run.is_complete() && !owned.contains(&run.id())) {
-        let summary = Summary::of(run);
+        let summary = Summary::of(Env::process(), run);
         let facts = summary.facts(Some(&run.spec));
         models.push(json!({
             "run": run.id().short(), "name": summary.name, "about": summary.in_words(&run.spec),
@@ -179,9 +180,13 @@ pub(super) fn estimate(project: &Project) -> Result<Value, PageError> {
     let seconds = project.estimate_with(text_seconds)?;
 
     let weights = project.next_weights(Fallback::Refused);
-    let missing = if project.needs_backbone() { missing_networks(&weights) } else { Vec::new() };
+    let missing = if project.needs_backbone() {
+        missing_networks(Env::process(), &weights)
+    } else {
+        Vec::new()
+    };
     let files: Vec<HubFile> = missing.iter().filter_map(HubFile::of).collect();
-    let encoder = encoder.and_then(|id| missing_networks(&id).pop());
+    let encoder = encoder.and_then(|id| missing_networks(Env::process(), &id).pop());
     let download = if weights == siglip() && !missing.is_empty() {
         Some(SIGLIP_DOWNLOAD.to_owned())
     } else if !files.is_empty() {
@@ -215,7 +220,14 @@ fn tuning(project: &Project) -> Option<String> {
 
     let side = project.photo_side().ok()?;
     let threads = Pool::default_threads(1);
-    let words = offer(&project.quick_backbone()?, accuracy, project.photo_count(), side, threads)?;
+    let words = offer(
+        Env::process(),
+        &project.quick_backbone()?,
+        accuracy,
+        project.photo_count(),
+        side,
+        threads,
+    )?;
     let federated = " Photos that stayed on other machines are trained on there, so those machines must be present (a federated run).";
     Some(format!("Tuning {words}.{}", if project.has_remote_photos() { federated } else { "" }))
 }

@@ -38,6 +38,7 @@ use crate::{
         own_program,
     },
     data::MAX_FILE,
+    env::Env,
     model::FileKind,
     project::Project,
     store::kept::listing::{find_kept, kept_runs},
@@ -210,7 +211,7 @@ fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), Page
     if let Some(project) = owner {
         session.model(&project)?.save(&path)?;
     } else if let Some(run) = &asked.run {
-        let store = find_kept(&kept_runs(), run)?.folder.clone();
+        let store = find_kept(&kept_runs(Env::process()), run)?.folder.clone();
         let mut command = own_program::command(&["export", "--store"]).map_err(failed)?;
         let output = command
             .arg(store)
@@ -229,7 +230,12 @@ fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), Page
     } else {
         let project = asked.project(session)?;
         let order: Vec<_> = project.classes().into_iter().map(|class| class.name).collect();
-        session.model(&project)?.write_ordered(&path, FileKind::of(&path), &order)?;
+        session.model(&project)?.write_ordered(
+            Env::process(),
+            &path,
+            FileKind::of(&path),
+            &order,
+        )?;
     }
     Ok((File::open(path).map_err(failed)?, folder))
 }

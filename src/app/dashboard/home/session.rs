@@ -31,6 +31,7 @@ use super::{
 };
 use crate::{
     app::dashboard::http::Server,
+    env::Env,
     model::Model,
     node::{
         Network,
@@ -211,6 +212,7 @@ impl Session {
         let model = Arc::new(project.model()?);
         for spec in model.specs() {
             load_backbone(
+                Env::process(),
                 &spec,
                 Supply::on(&self.host.visitor, self.host.may_download),
                 &mut |_: &_| (),

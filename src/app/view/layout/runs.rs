@@ -4,6 +4,7 @@ use ffp2p_proto::Hash;
 
 use super::table::Table;
 use crate::{
+    env::Env,
     model::report::quality::Quality,
     node::{description::preparation::Preparation, joining::discovery::FoundRun},
     store::{
@@ -56,20 +57,20 @@ impl RunRow {
     }
 
     pub(crate) fn from_solo(job: &SoloJob) -> Self {
-        let kept = job.run().and_then(|id| Catalogue::of_user().state().run(id));
+        let kept = job.run().and_then(|id| Catalogue::of(Env::process()).state().run(id));
         Self {
             id: job.run(),
             name: job.state.name.clone(),
             state: if job.run().is_some() { "training" } else { "preparing" },
             percent_done: job.state.percent,
-            quality: kept.and_then(|kept| Summary::of(&kept).quality()),
+            quality: kept.and_then(|kept| Summary::of(Env::process(), &kept).quality()),
             machines: 1,
             age_seconds: Some(job.age_seconds()),
         }
     }
 
     pub(crate) fn from_kept(run: &KeptRun) -> Self {
-        let summary = Summary::of(run);
+        let summary = Summary::of(Env::process(), run);
         let facts = summary.facts(None);
         Self {
             id: Some(run.id()),

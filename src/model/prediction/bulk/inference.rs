@@ -8,6 +8,7 @@ use super::answer::Answer;
 use crate::{
     backbone::{FeaturesError, PHOTO_BATCH, PieceFormat, Round, TEXT_BATCH, Task, TextEncoder},
     data::Column,
+    env::Env,
     ff::{Fidelity, Workers as _},
     model::{prediction::image_classifier::ImageClassifier, trained_network::Model},
     system::pool::Pool,
@@ -25,11 +26,16 @@ pub(crate) struct Inference {
 
 impl Inference {
     /// Fails if a pretrained network is not in the cache.
-    pub(crate) fn new(model: Arc<Model>, is_fast: bool) -> Result<Self, FeaturesError> {
+    pub(crate) fn new(env: &Env, model: Arc<Model>, is_fast: bool) -> Result<Self, FeaturesError> {
         let fidelity = if is_fast { Fidelity::Fast } else { Fidelity::Precise };
         Ok(Self {
-            images: ImageClassifier::new(Arc::clone(&model), fidelity)?,
-            encoder: model.spec.form.text_encoder().map(TextEncoder::cached).transpose()?,
+            images: ImageClassifier::new(env, Arc::clone(&model), fidelity)?,
+            encoder: model
+                .spec
+                .form
+                .text_encoder()
+                .map(|id| TextEncoder::cached(env, id))
+                .transpose()?,
             model,
             fidelity,
         })
@@ -82,15 +88,15 @@ impl Inference {
     }
 
     /// The encoded answers, one after the other.
-    pub(crate) fn answer(&self, pool: &Pool, inputs: &[&[u8]]) -> Vec<u8> {
+    pub(crate) fn answer(&self, env: &Env, pool: &Pool, inputs: &[&[u8]]) -> Vec<u8> {
         let answers =
-            inputs.chunks(self.batch(pool)).flat_map(|batch| self.answer_batch(pool, batch));
+            inputs.chunks(self.batch(pool)).flat_map(|batch| self.answer_batch(env, pool, batch));
         answers.flat_map(|answer| answer.to_bytes(&self.model)).collect()
     }
 
-    fn answer_batch(&self, pool: &Pool, inputs: &[&[u8]]) -> Vec<Answer> {
+    fn answer_batch(&self, env: &Env, pool: &Pool, inputs: &[&[u8]]) -> Vec<Answer> {
         if let Some(encoder) = &self.encoder {
-            let found = self.model.text_probabilities(encoder, inputs, self.fidelity, pool);
+            let found = self.model.text_probabilities(env, encoder, inputs, self.fidelity, pool);
             let predictions =
                 found.rows().into_iter().map(|row| self.model.prediction(row.to_vec()));
             return predictions

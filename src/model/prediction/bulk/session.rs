@@ -26,9 +26,10 @@ use crate::{
     backbone::{FeaturesError, HelperCache, SharedWork, Team, TextEncoder},
     cache::answers::AnswerJournal,
     data::{DataError, FileHash, ParallelPass, PredictionBlock, PredictionInput, decoding_threads},
+    env::Env,
     ff::Workers as _,
     model::prediction::{PredictError, texts::RowAnswers},
-    system::{context::Context, pool::Pool},
+    system::pool::Pool,
 };
 
 /// A lie voids answers, which another round computes again. After so many, this machine does the rest.
@@ -69,6 +70,7 @@ pub(crate) struct Count {
 pub(super) type Offer<'a> = dyn FnMut(Option<&Sample>) + 'a;
 
 pub(crate) struct Session<'a> {
+    pub(super) env: Env,
     inference: Arc<Inference>,
     pool: Arc<Pool>,
     journal: Option<AnswerJournal>,
@@ -89,9 +91,22 @@ impl HelperCache for &AnswerJournal {
 }
 
 impl<'a> Session<'a> {
-    pub(crate) fn new(inference: Inference, pool: Pool, watch: &'a (dyn Fn(Count) + Sync)) -> Self {
+    pub(crate) fn new(
+        env: &Env,
+        inference: Inference,
+        pool: Pool,
+        watch: &'a (dyn Fn(Count) + Sync),
+    ) -> Self {
         let (inference, pool) = (Arc::new(inference), Arc::new(pool));
-        Self { inference, pool, journal: None, team: None, watch, computed: AtomicUsize::new(0) }
+        Self {
+            env: env.clone(),
+            inference,
+            pool,
+            journal: None,
+            team: None,
+            watch,
+            computed: AtomicUsize::new(0),
+        }
     }
 
     /// Rows of numbers get none, because they are answered as fast as they could be looked up. After an error it has one
@@ -99,16 +114,20 @@ impl<'a> Session<'a> {
     pub(crate) fn open_journal(&mut self, audit_percent: u64) -> io::Result<()> {
         let model = self.inference.model();
         if model.spec.form.table.is_empty() || model.spec.form.has_texts() {
-            self.journal = Some(AnswerJournal::temporary());
+            self.journal = Some(AnswerJournal::temporary(&self.env));
             let file = Hash::of(&model.to_file()?);
-            self.journal =
-                Some(AnswerJournal::open(file, self.inference.fidelity(), audit_percent)?);
+            self.journal = Some(AnswerJournal::open(
+                &self.env,
+                file,
+                self.inference.fidelity(),
+                audit_percent,
+            )?);
         }
         Ok(())
     }
 
     pub(crate) fn set_team(&mut self, team: &'a Team, model: BlobRef) {
-        self.journal.get_or_insert_with(AnswerJournal::temporary);
+        self.journal.get_or_insert_with(|| AnswerJournal::temporary(&self.env));
         // Helpers can load the model while this machine lists its files.
         team.begin_round(&self.inference.round(model));
         self.team = Some((team, model));
@@ -139,7 +158,7 @@ impl<'a> Session<'a> {
     pub(super) fn report(&self, done: usize, of: usize) {
         let is_unsaved = self.journal.as_ref().is_some_and(|journal| !journal.is_durable());
         (self.watch)(Count { done, of, computed: self.computed(), is_unsaved });
-        Context::current().pause_or_cancel();
+        _ = self.env.check();
     }
 
     /// A helper's answer may have escaped the audits, so an impossible one counts as missing.
@@ -167,7 +186,7 @@ impl<'a> Session<'a> {
         let model = self.inference.model();
         let inputs = Vec::from_iter(samples.iter().filter_map(Sample::input));
         self.count_computed(inputs.len());
-        let computed = self.inference.answer(&self.pool, &inputs);
+        let computed = self.inference.answer(&self.env, &self.pool, &inputs);
         let mut rows = computed.chunks(Answer::encoded_len(model));
         let answer = |Sample { key, state }| {
             if let State::Answered(answer) = state {
@@ -188,12 +207,14 @@ impl<'a> Session<'a> {
         let mut result = None;
         for _ in 0..MAX_ROUNDS {
             let (inference, pool) = (Arc::clone(&self.inference), Arc::clone(&self.pool));
+            let env = self.env.clone();
             let mut work = SharedWork::new(
+                &self.env,
                 team,
                 &round,
                 Some(Box::new(journal)),
                 self.batch(),
-                Box::new(move |inputs| inference.answer(&pool, inputs)),
+                Box::new(move |inputs| inference.answer(&env, &pool, inputs)),
             );
             let computed_before = self.computed();
             let record = |work: &mut SharedWork<'_>, offered: usize| {
@@ -460,7 +481,7 @@ impl Session<'_> {
         let count = block.samples().count();
         let Some(encoder) = self.inference().encoder() else {
             self.count_computed(count);
-            return model.answer_block(block, self.pool()).inspect(|_| advance(count));
+            return model.answer_block(&self.env, block, self.pool()).inspect(|_| advance(count));
         };
         let mut notes = block.notes().to_vec();
         let mut samples = self.text_samples(encoder, block, &mut notes)?.into_iter();

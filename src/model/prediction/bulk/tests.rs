@@ -12,10 +12,11 @@ use super::*;
 use crate::{
     backbone::Team,
     data::{Data, png_file},
+    env::Env,
     ff::{Key, Purpose},
     model::{Model, PredictError},
     spec::Spec,
-    system::{context::Context, control::JobControl, pool::Pool},
+    system::{control::JobControl, pool::Pool},
     train::{TrainOptions, train},
 };
 
@@ -66,7 +67,7 @@ impl Archive {
         helpers: &[NodeId],
         lies_from: usize,
     ) -> (Vec<Answer>, usize) {
-        let inference = || Inference::new(Arc::clone(&self.model), false).unwrap();
+        let inference = || Inference::new(Env::process(), Arc::clone(&self.model), false).unwrap();
         let of_helper = inference();
         let file = BlobRef { hash: Hash([0; 32]), size: 0 };
         let round = of_helper.round(file);
@@ -85,21 +86,19 @@ impl Archive {
                     *helper,
                     &round.task,
                     piece.hash,
-                    of_helper.answer(&Pool::new(1), &inputs).into(),
+                    of_helper.answer(Env::process(), &Pool::new(1), &inputs).into(),
                 );
             }
         };
-        Context::for_job(None, Some(self.cache.path()), &JobControl::new()).enter(|| {
-            let mut session = Session::new(inference(), Pool::new(1 + helpers.len()), &help);
-            session.open_journal(audit_percent).unwrap();
-            if !helpers.is_empty() {
-                session.set_team(&team, file);
-            }
-            let mut answers = Vec::new();
-            session
-                .answer_photos(&PhotoSources::list(&[self.photos.path().to_owned()]), &mut answers);
-            (answers, session.computed())
-        })
+        let env = Env::for_job(None, Some(self.cache.path()), &JobControl::new());
+        let mut session = Session::new(&env, inference(), Pool::new(1 + helpers.len()), &help);
+        session.open_journal(audit_percent).unwrap();
+        if !helpers.is_empty() {
+            session.set_team(&team, file);
+        }
+        let mut answers = Vec::new();
+        session.answer_photos(&PhotoSources::list(&[self.photos.path().to_owned()]), &mut answers);
+        (answers, session.computed())
     }
 
     fn alone(&self) -> (Vec<Answer>, usize) {

@@ -13,13 +13,12 @@ use tokio::sync::Mutex;
 
 use super::{defaults::on_any_port, runtime::JobRuntime};
 use crate::{
+    env::Env,
     node::{JoinError, NodeError},
     store::kept::catalogue::{Catalogue, Entry, Ticket},
 };
 
 const STOP_POLL: Duration = Duration::from_millis(500);
-
-static REQUESTS: LazyLock<RunRequests> = LazyLock::new(RunRequests::default);
 
 static SHARED: Mutex<Option<Shared>> = Mutex::const_new(None);
 
@@ -29,20 +28,16 @@ struct Shared {
     offer: Option<Offer>,
 }
 
-/// The requests for runs that this process knows. Its endpoints pass them on, and enforce their allow lists.
-pub(crate) fn requests() -> &'static RunRequests {
-    &REQUESTS
-}
-
 /// Completes when `ffp2p stop` has withdrawn the last request for the run.
-pub(crate) async fn until_stopped(run: ffp2p_proto::Hash) {
-    while !requests().is_stopped(run) {
+pub(crate) async fn until_stopped(env: &Env, run: ffp2p_proto::Hash) {
+    while !env.requests().is_stopped(run) {
         tokio::time::sleep(STOP_POLL).await;
     }
 }
 
 /// Lists the run. If this machine `asks` for it, helpers learn of that.
 pub(crate) fn record_run(
+    env: &Env,
     catalogue: &Catalogue,
     entry: Entry,
     ticket: Option<Ticket>,
@@ -51,15 +46,20 @@ pub(crate) fn record_run(
 ) -> Entry {
     let entry = catalogue.record(entry, ticket);
     if asks {
-        requests().ask(entry.network_id, &network.machine, entry.stamp, network.allowed.as_ref());
+        env.requests().ask(
+            entry.network_id,
+            &network.machine,
+            entry.stamp,
+            network.allowed.as_ref(),
+        );
     }
-    catalogue.sync_requests(&entry, requests());
+    catalogue.sync_requests(&entry, env.requests());
     entry
 }
 
 /// Whether this machine's own allow list, or that of the machine that asked for the run, limits who gets it.
-pub(crate) fn is_restricted(network: &Config, run: ffp2p_proto::Hash) -> bool {
-    network.allowed.is_some() || requests().of(run).binds(&network.machine.id().key())
+pub(crate) fn is_restricted(env: &Env, network: &Config, run: ffp2p_proto::Hash) -> bool {
+    network.allowed.is_some() || env.requests().of(run).binds(&network.machine.id().key())
 }
 
 /// The runtime of a command. Until it is dropped, the process has its endpoint.
@@ -67,9 +67,9 @@ pub(crate) fn is_restricted(network: &Config, run: ffp2p_proto::Hash) -> bool {
 pub(crate) struct Online(JobRuntime);
 
 impl Online {
-    pub(crate) fn start(network: &Config) -> Result<Self, JoinError> {
+    pub(crate) fn start(env: &Env, network: &Config) -> Result<Self, JoinError> {
         let runtime = JobRuntime::new()?;
-        let endpoint = runtime.handle().block_on(open(network)).map_err(NodeError::from)?;
+        let endpoint = runtime.handle().block_on(open(env, network)).map_err(NodeError::from)?;
         *SHARED.blocking_lock() = Some(Shared { config: network.clone(), endpoint, offer: None });
         Ok(Self(runtime))
     }
@@ -97,30 +97,31 @@ impl Drop for Online {
     }
 }
 
-async fn open(network: &Config) -> Result<Endpoint, StartError> {
-    Endpoint::open(network, requests().clone()).await
+async fn open(env: &Env, network: &Config) -> Result<Endpoint, StartError> {
+    Endpoint::open(network, env.requests().clone()).await
 }
 
 /// The only way to start a node.
 pub(crate) async fn start_node(
+    env: &Env,
     network: Config,
     blobs: Arc<dyn BlobSource>,
 ) -> Result<Started, StartError> {
-    if let Some(endpoint) = shared_endpoint(&network).await? {
+    if let Some(endpoint) = shared_endpoint(env, &network).await? {
         let offer = SHARED.lock().await.as_ref().and_then(|shared| shared.offer);
         let (net, events) = endpoint.add_node(network, blobs).await?;
         net.set_offer(offer);
         return Ok((net, events));
     }
-    let endpoint = match open(&network).await {
+    let endpoint = match open(env, &network).await {
         // Another node of this program may hold the port that it has named.
-        Err(_) if network.visits => open(&on_any_port(&network)).await,
+        Err(_) if network.visits => open(env, &on_any_port(&network)).await,
         opened => opened,
     };
     endpoint?.into_node(network, blobs).await
 }
 
-async fn shared_endpoint(network: &Config) -> Result<Option<Endpoint>, StartError> {
+async fn shared_endpoint(env: &Env, network: &Config) -> Result<Option<Endpoint>, StartError> {
     let mut shared = SHARED.lock().await;
     let Some(Shared { config, endpoint, .. }) =
         shared.as_mut().filter(|shared| shared.config.swarm == network.swarm)
@@ -130,7 +131,7 @@ async fn shared_endpoint(network: &Config) -> Result<Option<Endpoint>, StartErro
     // The user has typed a secret since, and that is a part of every handshake.
     if network.secret.is_some() && network.secret != config.secret {
         endpoint.clone().close().await;
-        *endpoint = open(&Config { secret: network.secret.clone(), ..config.clone() }).await?;
+        *endpoint = open(env, &Config { secret: network.secret.clone(), ..config.clone() }).await?;
         config.secret.clone_from(&network.secret);
     }
     Ok((network.secret == config.secret).then(|| endpoint.clone()))

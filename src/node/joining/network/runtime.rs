@@ -6,29 +6,23 @@ use tokio::{
 };
 
 use crate::{
+    env::{Cancelled, Env},
     node::JoinError,
-    system::{
-        context::{Cancelled, Context},
-        control::CONTROL_POLL,
-    },
+    system::control::CONTROL_POLL,
 };
 
 /// One worker thread handles a gigabit, and avoids waking another thread for each packet.
 pub(crate) fn runtime() -> Result<Runtime, JoinError> {
-    let context = Context::current();
-    Builder::new_multi_thread()
-        .worker_threads(1)
-        .on_thread_start(move || context.adopt_thread())
-        .enable_all()
-        .build()
-        .map_err(JoinError::Runtime)
+    Builder::new_multi_thread().worker_threads(1).enable_all().build().map_err(JoinError::Runtime)
 }
 
 /// Drops `work` if this thread's job is cancelled.
-pub(crate) async fn run_until_cancelled<T>(work: impl Future<Output = T>) -> Result<T, Cancelled> {
-    let context = Context::current();
+pub(crate) async fn run_until_cancelled<T>(
+    env: &Env,
+    work: impl Future<Output = T>,
+) -> Result<T, Cancelled> {
     let cancellation = async {
-        while !context.control().is_cancelled() {
+        while !env.control().is_cancelled() {
             sleep(CONTROL_POLL).await;
         }
     };

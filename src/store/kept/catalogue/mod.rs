@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{requests::RequestFile, summary::Summary};
 use crate::{
+    env::Env,
     store::{
         Disk, Origin, StateDir,
         files::{lock_patiently, read_small},
@@ -122,8 +123,8 @@ pub(crate) struct Catalogue {
 }
 
 impl Catalogue {
-    pub(crate) fn of_user() -> Self {
-        Self { runs: crate::system::folders::runs().ok() }
+    pub(crate) fn of(env: &Env) -> Self {
+        Self { runs: env.runs_folder().ok() }
     }
 
     #[cfg(test)]

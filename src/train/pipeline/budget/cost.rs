@@ -8,6 +8,7 @@ use super::recipes::{Candidate, Tuning};
 use crate::{
     backbone::{Backbone, FeaturesError, HelperSpeed, uncached_share},
     data::{BackboneId, Data},
+    env::Env,
     ff::Workers as _,
     model::OodDetector,
     spec::{
@@ -133,14 +134,22 @@ impl Costs<'_> {
     }
 
     /// From the sizes of its networks, which need not be here.
-    pub(super) fn estimate(&self, candidate: &Candidate) -> Result<WholeJob, FeaturesError> {
-        self.forecast(candidate, |_, id| {
+    pub(super) fn estimate(
+        &self,
+        env: &Env,
+        candidate: &Candidate,
+    ) -> Result<WholeJob, FeaturesError> {
+        self.forecast(env, candidate, |_, id| {
             Ok(self.seconds_per_photo * macs(id) / macs(&self.reference))
         })
     }
 
-    pub(super) fn measure(&self, candidate: &Candidate) -> Result<WholeJob, FeaturesError> {
-        self.forecast(candidate, |pool, id| {
+    pub(super) fn measure(
+        &self,
+        env: &Env,
+        candidate: &Candidate,
+    ) -> Result<WholeJob, FeaturesError> {
+        self.forecast(env, candidate, |pool, id| {
             let threads = pool.count();
             let mut timings = self.timings.borrow_mut();
             if let Some(known) =
@@ -148,7 +157,8 @@ impl Costs<'_> {
             {
                 return Ok(known.seconds_per_photo);
             }
-            let seconds_per_photo = Backbone::cached(id)?.steady_seconds_per_photo(pool, id);
+            let seconds_per_photo =
+                Backbone::cached_in(env, id)?.steady_seconds_per_photo(pool, id);
             timings.push(Timing { network: id.clone(), threads, seconds_per_photo });
             Ok(seconds_per_photo)
         })
@@ -156,6 +166,7 @@ impl Costs<'_> {
 
     fn forecast(
         &self,
+        env: &Env,
         candidate @ Candidate { backbone, tuning, .. }: &Candidate,
         forward: impl Fn(&Pool, &BackboneId) -> Result<f64, FeaturesError>,
     ) -> Result<WholeJob, FeaturesError> {
@@ -164,7 +175,7 @@ impl Costs<'_> {
         let photos = sample_count(self.images);
         let probed =
             if self.images.has_oblong_files() { train.min(PROBED_PHOTOS as f64) } else { 0.0 };
-        let uncached = uncached_share(self.images, backbone);
+        let uncached = uncached_share(env, self.images, backbone);
         let fit = if tuning.is_some() { self.quick_fit_seconds } else { self.fit_seconds };
         let fit = fit * feature_count(backbone) as f64 / feature_count(&self.reference) as f64;
         let is_new = |network: &BackboneId| {
@@ -233,7 +244,8 @@ mod tests {
         let images = Data::open("digits:2000+20").unwrap();
         let given = RunConfig { settings, ..RunConfig::default() };
         let recipe = Recipe::allowed(&given, true).next().unwrap();
-        let candidate = recipe.candidate(&given, &images, DefaultNetwork::Pair).unwrap();
+        let candidate =
+            recipe.candidate(Env::process(), &given, &images, DefaultNetwork::Pair).unwrap();
         let mut costs = Costs {
             images: &images,
             reference: candidate.backbone.clone(),
@@ -249,7 +261,7 @@ mod tests {
         };
         let forecast = |helpers| {
             costs.helpers = helpers;
-            costs.estimate(&candidate).unwrap()
+            costs.estimate(Env::process(), &candidate).unwrap()
         };
         rooms.into_iter().map(forecast).collect()
     }

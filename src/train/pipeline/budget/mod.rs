@@ -29,7 +29,7 @@ use crate::{
     events::{EventSink, Stage, notes::note},
     spec::{Features, SpecBuilder},
     store::kept::catalogue::Catalogue,
-    system::{context, pool::Pool},
+    system::pool::Pool,
     text::duration,
     train::config::{RunConfig, SpecArgsError, upgrades::flags},
 };
@@ -118,7 +118,7 @@ impl Pipeline<'_> {
         let reading_seconds = reading_seconds + skipped.flatten().unwrap_or(0.0);
         let key = (flags(self.config), budget.time, budget.may_tune, data.sample_count());
         let key = Hash::of(format!("{key:?}").as_bytes());
-        let catalogue = budget.is_resumable.then(Catalogue::of_user);
+        let catalogue = budget.is_resumable.then(|| Catalogue::of(&self.reader.env));
         if let Some(choice) = catalogue.as_ref().and_then(|catalogue| catalogue.choice(key)) {
             return Ok(self.announce(&choice, "as before; a different --time chooses again"));
         }
@@ -179,7 +179,8 @@ impl Pipeline<'_> {
         let run = self.config.build_run(data)?;
         self.check_memory(&run)?;
         let usual = run.spec.epochs;
-        let per_epoch = FitSeconds::new(&run, budget.threads).total() / usual as f64;
+        let per_epoch =
+            FitSeconds::new(&self.reader.env, &run, budget.threads).total() / usual as f64;
         // Tables and features overfit in more epochs.
         let may_lengthen = !chooses_epochs(&run.spec) && run.data.backbone().is_none();
         let most = if may_lengthen { usual.saturating_mul(MAX_LENGTHENING) } else { usual };
@@ -207,27 +208,28 @@ impl Pipeline<'_> {
             ))
         })?;
         self.check_resolution()?;
-        let weights =
-            backbone::resolve(&features, self.fallback)?.ok_or(FeaturesError::NothingToTune)?;
+        let weights = backbone::resolve(&self.reader.env, &features, self.fallback)?
+            .ok_or(FeaturesError::NothingToTune)?;
         let reference = backbone::framed(&weights, &self.config.settings, images);
-        self.reader.team.iter().for_each(|team| team.ask_speeds(&reference));
+        self.reader.team.iter().for_each(|team| team.ask_speeds(&self.reader.env, &reference));
         let fit_seconds = |settings: &SpecBuilder| {
             let run = settings
                 .clone()
                 .check(with_blank_features(images, &reference))
                 .map_err(SpecArgsError::Spec)?;
-            self.check_memory(&run).map(|()| FitSeconds::new(&run, budget.threads).total())
+            self.check_memory(&run)
+                .map(|()| FitSeconds::new(&self.reader.env, &run, budget.threads).total())
         };
         let quick_fit_seconds = fit_seconds(&self.config.quick_settings())?;
         // Some settings suit only a tuning.
         let typed = Some(&self.config.settings).filter(|settings| settings.tune != Some(true));
-        let for_features = Pool::new(feature_threads());
+        let for_features = Pool::new(feature_threads(&self.reader.env));
         Ok(Costs {
             images,
             reading_seconds,
             seconds_per_photo: match self.reader.network(&reference)? {
                 Some(network) => network.steady_seconds_per_photo(&for_features, &reference),
-                None => usual_seconds_per_photo(&reference),
+                None => usual_seconds_per_photo(&self.reader.env, &reference),
             },
             fit_seconds: typed
                 .and_then(|typed| fit_seconds(typed).ok())
@@ -251,6 +253,7 @@ impl Pipeline<'_> {
         match self.reader.progress.with_sink(|sink| obtain(features, sink)) {
             Ok(()) => Ok(Ok(())),
             Err(FetchError::Unavailable(why)) => Ok(Err(why)),
+            Err(FetchError::Cancelled(cancelled)) => Err(cancelled.into()),
             Err(FetchError::Shortage(why)) => {
                 Err(FeaturesError::Shortage(format!("{features}: {why}")))
             }
@@ -265,7 +268,7 @@ impl Pipeline<'_> {
             "--time counts the machines that join within {}",
             duration(wait.as_secs_f64())
         ));
-        context::sleep(wait);
+        self.reader.env.sleep(wait);
         let time_left = || {
             let wait = budget.helper_wait(team.last_download()?.saturating_duration_since(began));
             wait.checked_sub(began.elapsed())
@@ -274,7 +277,7 @@ impl Pipeline<'_> {
             self.tell("--time waits for helpers that still fetch the network".to_owned());
         }
         while let Some(left) = time_left() {
-            context::sleep(left);
+            self.reader.env.sleep(left);
         }
         team.take_speeds()
     }
@@ -291,7 +294,7 @@ impl Pipeline<'_> {
     /// A dry run has not fetched them.
     fn has_networks_of(&self, candidate: &Candidate) -> Result<bool, FeaturesError> {
         let tuned = candidate.tuning.as_ref().map_or(&candidate.backbone, |tuning| &tuning.network);
-        Ok(backbone::unpinned_names(&candidate.features).is_empty()
+        Ok(backbone::unpinned_names(&self.reader.env, &candidate.features).is_empty()
             && self.reader.network(&candidate.backbone)?.is_some()
             && self.reader.network(tuned)?.is_some())
     }
@@ -309,7 +312,8 @@ impl Pipeline<'_> {
         let mut default = stronger.map_or(DefaultNetwork::Pair, |_| DefaultNetwork::Siglip);
         for recipe in Recipe::allowed(self.config, budget.may_tune) {
             let candidate = |default| {
-                let usual = recipe.candidate(self.config, costs.images, default)?;
+                let usual =
+                    recipe.candidate(&self.reader.env, self.config, costs.images, default)?;
                 if !recipe.is_wide() {
                     return Some(usual);
                 }
@@ -317,7 +321,7 @@ impl Pipeline<'_> {
                 usual.with_doubled_branches(machines, costs.images)
             };
             let Some(sized) = candidate(default) else { continue };
-            let mut job = costs.estimate(&sized)?;
+            let mut job = costs.estimate(&self.reader.env, &sized)?;
             if job.together <= budget.seconds_left() {
                 if let Err(why) = self.obtain(&sized.features, obtain)? {
                     self.tell(format!("--time does without {}: {why}", sized.features));
@@ -329,7 +333,7 @@ impl Pipeline<'_> {
                 }
                 let Some(candidate) = candidate(default) else { continue };
                 if self.has_networks_of(&candidate)? {
-                    job = costs.measure(&candidate)?;
+                    job = costs.measure(&self.reader.env, &candidate)?;
                 }
                 if job.together <= budget.seconds_left() {
                     let helpers = self.count_helpers(costs, &candidate);

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     backbone::{Fallback, PhotoStorage, framed, least_resolution, resolve},
     data::{BackboneId, Data, Frame},
+    env::Env,
     spec::{
         Features, SIGLIP, Spec, SpecBuilder, has_imported_encoder, nearest_side, pretrained_of,
         resolution_of, siglip, tuning_epochs, tuning_side,
@@ -139,6 +140,7 @@ impl Recipe {
     /// `None` if its networks cannot have the typed settings.
     pub(super) fn candidate(
         self,
+        env: &Env,
         given: &RunConfig,
         images: &Data,
         default: DefaultNetwork,
@@ -146,7 +148,7 @@ impl Recipe {
         let mut choice = self.choice(default);
         let mut settings = given.settings.clone().or(choice.beyond(given).settings);
         let mut features = settings.features.clone().unwrap_or_else(Features::for_photos);
-        let weights = resolve(&features, Fallback::Refused).ok()??;
+        let weights = resolve(env, &features, Fallback::Refused).ok()??;
         let network = weights.networks().last()?;
         let last = pretrained_of(&network);
         let mut typed_sides = settings.resolution.into_iter().chain(given.reading.image_size);
@@ -208,7 +210,11 @@ mod tests {
         Recipe::allowed(&given, may_tune)
             .filter(|recipe| !recipe.is_wide())
             .filter_map(|recipe| {
-                Some(recipe.candidate(&given, &images, DefaultNetwork::Siglip)?.choice)
+                Some(
+                    recipe
+                        .candidate(Env::process(), &given, &images, DefaultNetwork::Siglip)?
+                        .choice,
+                )
             })
             .collect()
     }
@@ -224,7 +230,9 @@ mod tests {
     fn the_top_step_tunes_three_times_as_long() {
         let images = Data::open("digits:800+200").unwrap();
         let [long, usual, ..] = RECIPES.map(|recipe| {
-            recipe.candidate(&RunConfig::default(), &images, DefaultNetwork::Pair).unwrap()
+            recipe
+                .candidate(Env::process(), &RunConfig::default(), &images, DefaultNetwork::Pair)
+                .unwrap()
         });
         assert_eq!(long.choice.epochs, Some(3 * usual.tuning.unwrap().epochs));
     }

@@ -33,6 +33,7 @@ impl Candidate {
 mod tests {
     use super::*;
     use crate::{
+        env::Env,
         ff::Optimizer,
         spec::Spec,
         train::{
@@ -48,7 +49,7 @@ mod tests {
             let given = RunConfig { settings, ..RunConfig::default() };
             let recipe = Recipe::allowed(&given, true).find(|recipe| recipe.is_wide()).unwrap();
             let wide = recipe
-                .candidate(&given, &images, DefaultNetwork::Pair)?
+                .candidate(Env::process(), &given, &images, DefaultNetwork::Pair)?
                 .with_doubled_branches(machines, &images);
             wide.map(|wide| wide.choice.branches.unwrap())
         };

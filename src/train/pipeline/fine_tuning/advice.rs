@@ -4,6 +4,7 @@ use super::cost::{feature_seconds, tuning_seconds};
 use crate::{
     backbone::{Fallback, MIN_SIGLIP_SIDE, default_weights},
     data::{BackboneId, MAX_PHOTO_SIDE, PHOTO_SIDE},
+    env::Env,
     events::{Event, Note, Topic},
     ff::Metrics,
     model::{baseline_answers, baseline_metrics, report::quality::Quality},
@@ -14,7 +15,7 @@ use crate::{
         config::RunConfig,
         pipeline::{forecast::sample_count, preparation::Pipeline},
         sim::{EFFICIENCY, likely_speed_up},
-        train,
+        train_in,
     },
 };
 
@@ -40,8 +41,8 @@ fn times(seconds: f64, speedup: f64) -> String {
 }
 
 /// Says how good the quick model of a tuning is.
-pub(crate) fn baseline_note(run: &Run) -> Option<Note> {
-    let (quality, samples) = baseline_quality(run)?;
+pub(crate) fn baseline_note(env: &Env, run: &Run) -> Option<Note> {
+    let (quality, samples) = baseline_quality(env, run)?;
     let score =
         (samples > 0).then(|| format!(", with {} on the test photos", quality.main_metric()));
     let score = score.unwrap_or_default();
@@ -59,18 +60,18 @@ pub(crate) fn baseline_note(run: &Run) -> Option<Note> {
 }
 
 /// The same as an event; `None` without test photos, and unless the target is a class.
-pub(crate) fn baseline_score(run: &Run) -> Option<Event> {
-    let (Quality::Accuracy(accuracy), samples) = baseline_quality(run)? else { return None };
+pub(crate) fn baseline_score(env: &Env, run: &Run) -> Option<Event> {
+    let (Quality::Accuracy(accuracy), samples) = baseline_quality(env, run)? else { return None };
     (samples > 0).then_some(Event::QuickModel { samples, accuracy })
 }
 
 /// With the number of test photos.
-fn baseline_quality(Run { spec, data, .. }: &Run) -> Option<(Quality, u32)> {
+fn baseline_quality(env: &Env, Run { spec, data, .. }: &Run) -> Option<(Quality, u32)> {
     if !spec.target().is_class() {
-        let Metrics { metrics, samples, .. } = baseline_metrics(spec, data)?;
+        let Metrics { metrics, samples, .. } = baseline_metrics(env, spec, data)?;
         return Some((Quality::Metrics(metrics), samples));
     }
-    let answers = baseline_answers(spec)?;
+    let answers = baseline_answers(env, spec)?;
     let correct = answers
         .iter()
         .zip(data.test_split().labels())
@@ -116,6 +117,7 @@ pub(crate) fn leaving_note(samples: &str, form: &str, network: &ffp2p_net::Confi
 /// Suggests tuning after a quick model with this accuracy, if that leaves room and there are enough photos.
 /// The caller adds the subject of the sentence.
 pub(crate) fn offer(
+    env: &Env,
     backbone: &BackboneId,
     accuracy: f64,
     photos: u32,
@@ -125,9 +127,13 @@ pub(crate) fn offer(
     if accuracy >= GOOD_ENOUGH || photos < MANY_PHOTOS {
         return None;
     }
-    let seconds =
-        tuning_seconds(&default_weights(Fallback::Refused), backbone, photos, side_of_files)?
-            / threads as f64;
+    let seconds = tuning_seconds(
+        env,
+        &default_weights(env, Fallback::Refused),
+        backbone,
+        photos,
+        side_of_files,
+    )? / threads as f64;
     Some(format!(
         "is likely to do better, with {MANY_PHOTOS} photos or more and a score below {:.0} %. It takes {}",
         100.0 * GOOD_ENOUGH,
@@ -149,7 +155,7 @@ struct QuickRun {
 
 impl QuickRun {
     /// The next step of the benchmark. Nothing is known about a step from any other network.
-    fn advice(&self, accuracy: f64) -> Option<String> {
+    fn advice(&self, env: &Env, accuracy: f64) -> Option<String> {
         let Self { ref backbone, training_photos, side_of_files, threads, .. } = *self;
         let is_imported = has_imported_encoder(backbone);
         if is_imported && backbone.weights() != siglip() {
@@ -158,21 +164,22 @@ impl QuickRun {
         let afresh = if self.is_continued { " without --init" } else { "" };
         let tune = if self.names_network { "--tune in place of --features" } else { "--tune" };
         if accuracy >= WEAK {
-            return offer(backbone, accuracy, training_photos, side_of_files, threads)
+            return offer(env, backbone, accuracy, training_photos, side_of_files, threads)
                 .map(|offer| format!("{tune}{afresh} {offer}"));
         }
         let (flags, seconds) = if is_imported || side_of_files < MIN_SIGLIP_SIDE {
             (
                 tune.to_owned(),
                 tuning_seconds(
-                    &default_weights(Fallback::Refused),
+                    env,
+                    &default_weights(env, Fallback::Refused),
                     backbone,
                     training_photos,
                     side_of_files,
                 )?,
             )
         } else {
-            let each = feature_seconds(&siglip().with_side(PHOTO_SIDE), backbone)?;
+            let each = feature_seconds(env, &siglip().with_side(PHOTO_SIDE), backbone)?;
             (format!("--features {SIGLIP}"), self.all_photos * each)
         };
         let time = duration(seconds / threads as f64);
@@ -193,6 +200,7 @@ pub(crate) enum Verdict {
 impl Verdict {
     /// `None` on a machine without the photos' files, and unless the target is a class.
     pub(crate) fn of(
+        env: &Env,
         config: &RunConfig,
         Run { spec, data, .. }: &Run,
         threads: usize,
@@ -214,7 +222,8 @@ impl Verdict {
                 names_network: config.settings.features.is_some(),
                 is_continued: config.init.is_some(),
             };
-            return Some(Self::Offer(Box::new(move |accuracy| quick.advice(accuracy))));
+            let env = env.clone();
+            return Some(Self::Offer(Box::new(move |accuracy| quick.advice(&env, accuracy))));
         }
         // A federated model has learnt from other photos too, so it has no quick counterpart here.
         let is_comparable = spec.form.is_fine_tuning()
@@ -223,27 +232,37 @@ impl Verdict {
             && spec.placement != Placement::Federated;
         let config = config.clone();
         let spec = spec.clone();
+        let env = env.clone();
         is_comparable.then(|| {
-            Self::Comparison(Box::new(move |tuned| match quick_accuracy(&config, &spec, threads) {
-                Ok(quick) if config.settings.features.is_none() && lacks_default() => {
-                    comparison(tuned, quick)
-                        + "; without --tune, a better network for the quick model is downloaded"
+            Self::Comparison(Box::new(move |tuned| {
+                match quick_accuracy(&env, &config, &spec, threads) {
+                    Ok(quick) if config.settings.features.is_none() && lacks_default(&env) => {
+                        comparison(tuned, quick)
+                            + "; without --tune, a better network for the quick model is downloaded"
+                    }
+                    Ok(quick) => comparison(tuned, quick),
+                    Err(why) => {
+                        format!("the quick model may be better, but could not be tried: {why}")
+                    }
                 }
-                Ok(quick) => comparison(tuned, quick),
-                Err(why) => format!("the quick model may be better, but could not be tried: {why}"),
             }))
         })
     }
 }
 
 /// Whether the quick model had to make do with the network that was tuned.
-fn lacks_default() -> bool {
-    default_weights(Fallback::Allowed) != default_weights(Fallback::Refused)
+fn lacks_default(env: &Env) -> bool {
+    default_weights(env, Fallback::Allowed) != default_weights(env, Fallback::Refused)
 }
 
-fn quick_accuracy(config: &RunConfig, tuned: &Spec, threads: usize) -> Result<f64, String> {
+fn quick_accuracy(
+    env: &Env,
+    config: &RunConfig,
+    tuned: &Spec,
+    threads: usize,
+) -> Result<f64, String> {
     let prepare =
-        || Pipeline::new(config, Fallback::Allowed, &mut |_: &Event| ())?.quick_twin(tuned);
+        || Pipeline::new(env, config, Fallback::Allowed, &mut |_: &Event| ())?.quick_twin(tuned);
     let run = prepare().map_err(|error| error.to_string())?;
     let mut accuracy = 0.0;
     let mut sink = |event: &Event| {
@@ -252,7 +271,7 @@ fn quick_accuracy(config: &RunConfig, tuned: &Spec, threads: usize) -> Result<f6
         }
     };
     let options = TrainOptions { threads, ..TrainOptions::default() };
-    train(&run, options, &mut sink).map_err(|error| error.to_string())?;
+    train_in(env, &run, options, &mut sink).map_err(|error| error.to_string())?;
     Ok(accuracy)
 }
 
@@ -278,7 +297,7 @@ mod tests {
 
     #[test]
     fn tuning_is_not_offered_without_room_or_with_few_photos() {
-        let offered = |accuracy, photos| offer(&siglip(), accuracy, photos, 99, 1);
+        let offered = |accuracy, photos| offer(Env::process(), &siglip(), accuracy, photos, 99, 1);
         assert_eq!([offered(0.99, 5000), offered(0.6, MANY_PHOTOS - 1)], [None, None]);
     }
 }

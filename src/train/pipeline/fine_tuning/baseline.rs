@@ -6,6 +6,7 @@ use crate::{
     backbone::{FeaturesError, blob_of},
     cache::models::keep_model,
     data::{BYTE_CLASSES, BackboneId, Baseline, Data, Fold, counted, folds, label::class_sizes},
+    env::Env,
     events::{Note, Stage, Topic, notes::note},
     ff::Inline,
     model::{
@@ -50,14 +51,21 @@ impl Pipeline<'_> {
     ) -> Result<Run, SpecArgsError> {
         let photos = fold.held_out.len();
         let quick = self.quick_run(features)?;
-        let pool = Pool::new(Pool::default_threads(1));
+        let pool = self.reader.env.pool();
         let watch = self.stage_watch();
-        let (trial, validation) =
-            validate(&quick, &fold, self.epochs_for_margin(&tuning, &quick), &pool, &watch).unzip();
+        let (trial, validation) = validate(
+            &self.reader.env,
+            &quick,
+            &fold,
+            self.epochs_for_margin(&tuning, &quick),
+            &pool,
+            &watch,
+        )
+        .unzip();
         let progress = &self.reader.progress;
         if leaves_choice_open(photos)
             && trial.as_ref().is_some_and(|trial| trial.correct == photos)
-            && let Some(photos) = flawless_photos(&quick, &pool)
+            && let Some(photos) = flawless_photos(&self.reader.env, &quick, &pool)
         {
             let message = format!(
                 "the result is the quick model: it gets all {photos} training photos right in cross-validation, so tuning cannot beat it; --compare false tunes anyway"
@@ -67,12 +75,15 @@ impl Pipeline<'_> {
             progress.forecast(Stage::Evaluate, 0.0);
             return Ok(quick);
         }
-        let Some(model) = trial.as_ref().and_then(|_| train(&quick, &pool, &watch)) else {
+        let Some(model) =
+            trial.as_ref().and_then(|_| train(&self.reader.env, &quick, &pool, &watch))
+        else {
             return self.without_quick_model(tuning, weights);
         };
         let validation = validation.filter(|_| self.averages(&quick.spec));
-        let file =
-            model.to_baseline_file(&quick.data, None, validation.as_ref()).map_err(not_kept)?;
+        let file = model
+            .to_baseline_file(&self.reader.env, &quick.data, None, validation.as_ref())
+            .map_err(not_kept)?;
         self.with_profile(self.with_baseline(tuning, &quick, fold, &file, trial)?, weights)
     }
 
@@ -128,7 +139,7 @@ impl Pipeline<'_> {
         trial: Option<QuickTrial>,
     ) -> Result<Run, FeaturesError> {
         let Some(backbone) = quick.data.backbone().cloned() else { return Ok(tuning) };
-        record_seen(quick);
+        record_seen(&self.reader.env, quick);
         let is_averaged = self.averages(&quick.spec);
         if leaves_choice_open(held_out.len()) && !is_averaged {
             let photos = counted(held_out.len(), "validation photo");
@@ -140,7 +151,7 @@ impl Pipeline<'_> {
             self.reader.progress.with_sink(|sink| note(sink, message));
         }
         let id = BackboneId::of(file);
-        keep_model(blob_of(&id), file).map_err(not_kept)?;
+        keep_model(&self.reader.env, blob_of(&id), file).map_err(not_kept)?;
         let is_late = trial.is_none();
         let QuickTrial { errors, correct, margin } = trial.unwrap_or_default();
         let labels =
@@ -168,6 +179,7 @@ pub(super) fn not_kept(error: impl std::error::Error) -> FeaturesError {
 
 /// Trains without the held-out photos, and answers them.
 pub(super) fn validate(
+    env: &Env,
     quick: &Run,
     fold: &Fold,
     epochs_for_margin: Option<u64>,
@@ -176,7 +188,8 @@ pub(super) fn validate(
 ) -> Option<(QuickTrial, RecordedProbabilities)> {
     let after_epoch = count_epochs(quick, 0, watch);
     let training = TrainingFold::new(&quick.data, fold);
-    let answers = pool.inside(|| training.run(quick, quick.spec.epochs, pool, &after_epoch))?;
+    let answers =
+        pool.inside(|| training.run(env, quick, quick.spec.epochs, pool, &after_epoch))?;
     if !quick.spec.target().is_class() {
         let outputs = answers.into_validation().outputs(quick.spec.target());
         // Only the choice between two models of classes reads these figures.
@@ -194,9 +207,9 @@ pub(super) fn validate(
     Some((trial, RecordedProbabilities::of(&calibrated.mapv(|probability| probability as f32))))
 }
 
-pub(super) fn train(quick: &Run, pool: &Pool, watch: &StageWatch<'_>) -> Option<Model> {
+pub(super) fn train(env: &Env, quick: &Run, pool: &Pool, watch: &StageWatch<'_>) -> Option<Model> {
     let after_epoch = count_epochs(quick, 1, watch);
-    let network = pool.inside(|| fit_network(quick, pool, &after_epoch))?;
+    let network = pool.inside(|| fit_network(env, quick, pool, &after_epoch))?;
     Some(Model::finished(quick.spec.clone(), network))
 }
 
@@ -212,12 +225,12 @@ fn count_epochs(
 }
 
 /// The number of training photos, if they are enough to judge by, and cross-validation gets them all right.
-fn flawless_photos(quick: &Run, pool: &Pool) -> Option<usize> {
+fn flawless_photos(env: &Env, quick: &Run, pool: &Pool) -> Option<usize> {
     let photos =
         Some(quick.data.train_split().count()).filter(|photos| !leaves_choice_open(*photos))?;
     let correct = pool.map(&Vec::from_iter(quick.data.folds(cross_validation::FOLDS)), |fold| {
         TrainingFold::new(&quick.data, fold)
-            .run(quick, quick.spec.epochs, &Inline, &|| true)
+            .run(env, quick, quick.spec.epochs, &Inline, &|| true)
             .map_or(0, |trial| trial.into_classes().correct())
     });
     (correct.iter().sum::<usize>() == photos).then_some(photos)

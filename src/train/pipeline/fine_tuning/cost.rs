@@ -3,6 +3,7 @@
 use crate::{
     backbone::{Backbone, least_resolution},
     data::BackboneId,
+    env::Env,
     events::Stage,
     ff::{Kernel, Pretrained},
     model::OodDetector,
@@ -30,13 +31,14 @@ fn usual_effort(pretrained: Pretrained, photos: u32, side_of_files: usize) -> (u
 }
 
 /// Seconds on one thread for a photo's features of `other`, from the speed of a backbone that is here.
-pub(super) fn feature_seconds(other: &BackboneId, at_hand: &BackboneId) -> Option<f64> {
-    let seconds = Backbone::cached(at_hand).ok()?.seconds_per_photo(&Pool::new(1), at_hand);
+pub(super) fn feature_seconds(env: &Env, other: &BackboneId, at_hand: &BackboneId) -> Option<f64> {
+    let seconds = Backbone::cached_in(env, at_hand).ok()?.seconds_per_photo(&Pool::new(1), at_hand);
     Some(seconds * macs(other) / macs(at_hand))
 }
 
 /// The same for a whole tuning of the last network of `weights`.
 pub(crate) fn tuning_seconds(
+    env: &Env,
     weights: &BackboneId,
     at_hand: &BackboneId,
     photos: u32,
@@ -45,7 +47,7 @@ pub(crate) fn tuning_seconds(
     let network = weights.networks().last()?;
     let pretrained = pretrained_of(&network).for_tuning()?;
     let (side, epochs) = usual_effort(pretrained, photos, side_of_files);
-    let forward = feature_seconds(&network.weights().with_side(side), at_hand)?;
+    let forward = feature_seconds(env, &network.weights().with_side(side), at_hand)?;
     Some(passes(pretrained) * forward * f64::from(photos) * epochs as f64)
 }
 
@@ -58,10 +60,10 @@ fn photos_seen(spec: &Spec) -> f64 {
 }
 
 /// Seconds for a run with LoRA, from forward passes: timing its steps would delay every machine by seconds.
-pub(crate) fn lora_seconds(Run { spec, data, .. }: &Run, pool: &Pool) -> Option<f64> {
+pub(crate) fn lora_seconds(env: &Env, Run { spec, data, .. }: &Run, pool: &Pool) -> Option<f64> {
     let weights = spec.frozen_weights()?;
     let pretrained = spec.network.layers.pretrained()?;
-    let network = Backbone::cached(weights).ok()?;
+    let network = Backbone::cached_in(env, weights).ok()?;
     let id = weights.clone().with_side(spec.form.height);
     let scoring = SCORING_PASSES * f64::from(data.shape().test);
     let forward = network.seconds_per_photo(pool, &id);

@@ -11,6 +11,7 @@ use crate::{
     backbone::{Backbone, Team},
     cache::models,
     data::{BackboneId, Data, Fold, StoredRows, memory},
+    env::Env,
     events::Stage,
     model::{
         LateFindings, OodDetector, QuickTrial, adopt_baseline, computed_baseline,
@@ -62,7 +63,8 @@ impl Pipeline<'_> {
             self.with_baseline(tuning.clone(), &quick, fold, &inputs, None)?,
             weights,
         )?;
-        if self.reader.help().is_some_and(Team::has_room) || computed_baseline(&run.spec).is_some()
+        if self.reader.help().is_some_and(Team::has_room)
+            || computed_baseline(&self.reader.env, &run.spec).is_some()
         {
             for stage in [Stage::Select, Stage::QuickModel, Stage::Profile] {
                 self.reader.progress.forecast(stage, 0.0);
@@ -70,7 +72,7 @@ impl Pipeline<'_> {
             return Ok(run);
         }
         self.forecast_trials(&quick, Stage::QuickModel);
-        match fit(&run, &inputs, &Pool::new(Pool::default_threads(1)), &self.stage_watch()) {
+        match fit(&self.reader.env, &run, &inputs, &self.reader.env.pool(), &self.stage_watch()) {
             Some(_) => Ok(run),
             None => self.without_quick_model(tuning, weights),
         }
@@ -108,6 +110,7 @@ fn decode(tuning: &Run, inputs: &[u8]) -> Option<(Run, Option<u64>)> {
 /// Makes the file of a tuning's quick model, and caches it. `None` if the inputs are invalid, memory is lacking, the training
 /// diverges, or `watch` stops it.
 pub(crate) fn fit(
+    env: &Env,
     tuning: &Run,
     inputs: &[u8],
     pool: &Pool,
@@ -115,20 +118,21 @@ pub(crate) fn fit(
 ) -> Option<Bytes> {
     let (mut quick, epochs_for_margin) = decode(tuning, inputs)?;
     memory::require(needed_alone(&quick, 1, 1)).ok()?;
-    calibrate(&mut quick, pool, watch);
-    let file = quick_file(tuning, &quick, epochs_for_margin, pool, watch)?;
-    models::keep_computed(tuning.spec.run_id(), file.clone());
+    calibrate(env, &mut quick, pool, watch);
+    let file = quick_file(env, tuning, &quick, epochs_for_margin, pool, watch)?;
+    models::keep_computed(env, tuning.spec.run_id(), file.clone());
     Some(file)
 }
 
 /// Trains the quick member of an ensemble again, for this process. Returns false if the tuning names another one.
-pub(crate) fn refit_quick_model(tuning: &Run, quick: &Run) -> bool {
-    let pool = Pool::new(Pool::default_threads(1));
-    quick_file(tuning, quick, None, &pool, &|_, _, _| true)
-        .is_some_and(|file| adopt_baseline(&tuning.spec, file))
+pub(crate) fn refit_quick_model(env: &Env, tuning: &Run, quick: &Run) -> bool {
+    let pool = env.pool();
+    quick_file(env, tuning, quick, None, &pool, &|_, _, _| true)
+        .is_some_and(|file| adopt_baseline(env, &tuning.spec, file))
 }
 
 fn quick_file(
+    env: &Env,
     tuning: &Run,
     quick: &Run,
     epochs_for_margin: Option<u64>,
@@ -138,15 +142,16 @@ fn quick_file(
     let baseline = tuning.spec.baseline()?;
     let fold = held_out_fold(&quick.data, baseline.is_averaged)
         .filter(|fold| fold.held_out == baseline.held_out)?;
-    let (trial, validation) = validate(quick, &fold, epochs_for_margin, pool, watch)?;
-    let model = train(quick, pool, watch)?;
+    let (trial, validation) = validate(env, quick, &fold, epochs_for_margin, pool, watch)?;
+    let model = train(env, quick, pool, watch)?;
     let findings =
-        if baseline.is_late { Some(findings(tuning, trial, pool, watch)?) } else { None };
+        if baseline.is_late { Some(findings(env, tuning, trial, pool, watch)?) } else { None };
     let validation = baseline.is_averaged.then_some(&validation);
-    model.to_baseline_file(&quick.data, findings.as_ref(), validation).ok().map(Bytes::from)
+    model.to_baseline_file(env, &quick.data, findings.as_ref(), validation).ok().map(Bytes::from)
 }
 
 fn findings(
+    env: &Env,
     tuning: &Run,
     trial: QuickTrial,
     pool: &Pool,
@@ -156,7 +161,7 @@ fn findings(
     let report = |done, of| _ = watch(Stage::Profile, done, of);
     let detector = OodDetector::of_photos(
         frozen,
-        &*Backbone::cached(frozen).ok()?,
+        &*Backbone::cached_in(env, frozen).ok()?,
         &tuning.data,
         pool,
         &report,

@@ -15,6 +15,7 @@ use super::{
 use crate::{
     backbone::{self, Fallback, FeaturesError, PhotoStorage},
     data::{BackboneId, Data, Frame, Turn},
+    env::Env,
     events::{Stage, notes::note},
     ff::Pretrained,
     model::begin_with,
@@ -44,13 +45,17 @@ impl Tuned {
 
 impl RunConfig {
     /// The pretrained networks that the flags mean before any photo is seen.
-    pub(super) fn networks(&self, fallback: Fallback) -> Result<Option<BackboneId>, FeaturesError> {
+    pub(super) fn networks(
+        &self,
+        env: &Env,
+        fallback: Fallback,
+    ) -> Result<Option<BackboneId>, FeaturesError> {
         match &self.settings.features {
-            Some(asked) => backbone::resolve(asked, fallback),
-            None if self.settings.tune == Some(true) && self.rules_out_lora().is_some() => {
-                Ok(Some(backbone::resnet_weights(fallback)))
+            Some(asked) => backbone::resolve(env, asked, fallback),
+            None if self.settings.tune == Some(true) && self.rules_out_lora(env).is_some() => {
+                Ok(Some(backbone::resnet_weights(env, fallback)))
             }
-            None => Ok(Some(backbone::default_weights(fallback))),
+            None => Ok(Some(backbone::default_weights(env, fallback))),
         }
     }
 
@@ -59,16 +64,16 @@ impl RunConfig {
     }
 
     /// Whether a tuning with these flags is likely to need the features of its photos.
-    pub(crate) fn makes_quick_model_first(&self) -> bool {
+    pub(crate) fn makes_quick_model_first(&self, env: &Env) -> bool {
         self.init.is_none()
             && self.may_compare()
-            && self.rules_out_lora().is_none()
+            && self.rules_out_lora(env).is_none()
             && self.settings.features != Some(Features::Resnet18)
     }
 
     /// The flag because of which the default network is not tuned.
-    fn rules_out_lora(&self) -> Option<&'static str> {
-        let default = backbone::default_weights(Fallback::Refused);
+    fn rules_out_lora(&self, env: &Env) -> Option<&'static str> {
+        let default = backbone::default_weights(env, Fallback::Refused);
         let tuned = default.networks().last().map(|network| pretrained_of(&network));
         let cannot_read = tuned
             .zip(self.reading.image_size)
@@ -108,8 +113,9 @@ impl Reader<'_> {
         settings.features = asked.cloned();
         settings.jpeg_photos = Some(tuned.quick_backbone().is_some_and(BackboneId::is_jpeg));
         settings.resolution = tuned.quick_backbone().and_then(resolution_of);
-        let weights = backbone::backbone_for(asked, &settings, &images, Fallback::Allowed)?
-            .ok_or(FeaturesError::NothingToTune)?;
+        let weights =
+            backbone::backbone_for(&self.env, asked, &settings, &images, Fallback::Allowed)?
+                .ok_or(FeaturesError::NothingToTune)?;
         let id = backbone::framed(
             &weights,
             &self.frame(&request.source, &images, &weights, &settings)?,
@@ -121,7 +127,10 @@ impl Reader<'_> {
 
 impl Pipeline<'_> {
     pub(super) fn network_to_tune(&self) -> Result<Tuned, FeaturesError> {
-        let networks = self.config.networks(self.fallback)?.ok_or(FeaturesError::NothingToTune)?;
+        let networks = self
+            .config
+            .networks(&self.reader.env, self.fallback)?
+            .ok_or(FeaturesError::NothingToTune)?;
         let tunable = networks
             .networks()
             .filter_map(|weights| Some((pretrained_of(&weights).for_tuning()?, weights)));
@@ -269,7 +278,9 @@ impl Pipeline<'_> {
         if pretrained.uses_lora() {
             return self.with_profile(run, &weights);
         }
-        if let (None, Some(flag)) = (&self.config.settings.features, self.config.rules_out_lora()) {
+        if let (None, Some(flag)) =
+            (&self.config.settings.features, self.config.rules_out_lora(&self.reader.env))
+        {
             let message = format!(
                 "with this {flag} and no --features, {} is tuned instead of DINOv2 with LoRA, and is the result even if the quick model is better",
                 pretrained.title
@@ -279,7 +290,11 @@ impl Pipeline<'_> {
         if self.reader.is_dry() {
             return Ok(run);
         }
-        Ok(begin_with(run, Path::new(weights.hash()), backbone::weights_file(&weights)?)?)
+        Ok(begin_with(
+            run,
+            Path::new(weights.hash()),
+            backbone::weights_file(&self.reader.env, &weights)?,
+        )?)
     }
 }
 
@@ -292,7 +307,7 @@ mod tests {
         for (side, suits) in [(32, false), (224, true), (300, true), (449, false)] {
             let mut config = RunConfig::default();
             config.reading.image_size = Some(side);
-            assert_eq!(config.rules_out_lora().is_none(), suits, "{side}");
+            assert_eq!(config.rules_out_lora(Env::process(),).is_none(), suits, "{side}");
         }
     }
 }

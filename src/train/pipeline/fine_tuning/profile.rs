@@ -26,9 +26,15 @@ impl Pipeline<'_> {
         if run.spec.run_plan().is_private() {
             return Ok(None);
         }
-        let watch = |done, of| progress.report(Stage::Profile, done, of);
-        let pool = Pool::new(Pool::default_threads(1));
-        Ok(OodDetector::of_photos(id, &*Backbone::cached(id)?, &run.data, &pool, &watch))
+        let watch = |done, of| _ = progress.report(Stage::Profile, done, of);
+        let pool = self.reader.env.pool();
+        Ok(OodDetector::of_photos(
+            id,
+            &*Backbone::cached_in(&self.reader.env, id)?,
+            &run.data,
+            &pool,
+            &watch,
+        ))
     }
 
     /// Names the weights beside a run's adapters, loads them, and records the profile.
@@ -60,7 +66,7 @@ impl Pipeline<'_> {
                 problem: Problem::ClassNames,
             }));
         }
-        backbone::attach_frozen(&run.spec)?;
+        backbone::attach_frozen(&self.reader.env, &run.spec)?;
         Ok(run)
     }
 }

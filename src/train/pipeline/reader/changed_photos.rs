@@ -174,6 +174,7 @@ mod tests {
     use std::{cell::Cell, fs};
 
     use super::{super::JobKind, *};
+    use crate::env::Env;
 
     /// The readings of a folder that loses a photo during each.
     fn readings(result: fn() -> Result<(), FeaturesError>) -> usize {
@@ -182,7 +183,8 @@ mod tests {
         (0..2 * MAX_READINGS).for_each(|number| fs::write(photo(number), "x").unwrap());
         let count = Cell::new(0);
         let mut sink = |_: &_| ();
-        let reader = Reader::new(JobKind { has_network: false, run: None }, &mut sink);
+        let reader =
+            Reader::new(Env::process(), JobKind { has_network: false, run: None }, &mut sink);
         let outcome =
             reader.following_changes(&Source::Folder { path: folder.path().into() }, || {
                 fs::remove_file(photo(count.replace(count.get() + 1))).unwrap();

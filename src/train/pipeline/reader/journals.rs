@@ -5,6 +5,7 @@ use std::{path::PathBuf, sync::Arc};
 use crate::{
     cache::{files::scratch_folder, previews::PreviewCache},
     data::{FrameForecast, Source, Workspace},
+    env::Env,
     system::pool::Pool,
 };
 
@@ -47,8 +48,8 @@ impl Journals {
     }
 
     /// Any error of the cache gives a temporary one.
-    pub(super) fn workspace(&mut self, source: &Source) -> Workspace {
-        let temporary = || Workspace::temporary(&scratch_folder(), Pool::default_threads(1));
+    pub(super) fn workspace(&mut self, env: &Env, source: &Source) -> Workspace {
+        let temporary = || Workspace::temporary(&scratch_folder(env), env.threads());
         let Source::Folder { path } = source else {
             return if matches!(source, Source::Csv { .. }) {
                 temporary()
@@ -58,9 +59,9 @@ impl Journals {
         };
         self.open.take_if(|open| open.images != *path);
         let open = self.open.get_or_insert_with(|| {
-            let cache = PreviewCache::of(path).ok().filter(|_| !self.ignores_index);
+            let cache = PreviewCache::of(env, path).ok().filter(|_| !self.ignores_index);
             let (workspace, cache) =
-                cache.and_then(|cache| Some((cache.open(temporary()).ok()?, cache))).unzip();
+                cache.and_then(|cache| Some((cache.open(env, temporary()).ok()?, cache))).unzip();
             Open {
                 images: path.clone(),
                 workspace: workspace.unwrap_or_else(temporary),

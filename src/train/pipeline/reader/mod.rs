@@ -26,6 +26,7 @@ use crate::{
     data::{
         BackboneId, Data, DataError, Frame, FrameForecast, Reading, Source, Turn, memory::room,
     },
+    env::Env,
     events::{EventSink, Stage, notes::DataNotes, progress::Progress},
     store::kept::listing::kept_runs,
     system::pool::Pool,
@@ -43,6 +44,7 @@ pub(crate) type Fetch<'a> =
 
 /// What the stages of one job share.
 pub(crate) struct Reader<'a> {
+    pub(super) env: Env,
     pub(super) progress: Progress<'a>,
     pub(super) job: JobKind,
     journals: RefCell<Journals>,
@@ -60,9 +62,10 @@ pub(crate) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(job: JobKind, sink: &'a mut dyn EventSink) -> Self {
+    pub(super) fn new(env: &Env, job: JobKind, sink: &'a mut dyn EventSink) -> Self {
         Self {
-            progress: Progress::new(sink),
+            env: env.clone(),
+            progress: Progress::new(env, sink),
             job,
             journals: RefCell::default(),
             was_slow: Cell::new(false),
@@ -114,6 +117,7 @@ impl<'a> Reader<'a> {
             self.journals.borrow_mut().note_files(of);
             if !self.is_dry() && (done.is_power_of_two() || done + 1 == of) {
                 forecast::while_decoding(
+                    &self.env,
                     &self.progress,
                     self.job,
                     of,
@@ -127,7 +131,7 @@ impl<'a> Reader<'a> {
             }
         };
         let DataRequest { source, reading, hints } = request;
-        let workspace = self.journals.borrow_mut().workspace(source);
+        let workspace = self.journals.borrow_mut().workspace(&self.env, source);
         let data = source.read_in(&workspace, reading, hints, &mut watch);
         self.record(|dry| dry.forecasts.insert(Stage::Decode, began.elapsed().as_secs_f64()));
         self.was_slow.set(self.was_slow.get() || began.elapsed() >= SLOW_READ);
@@ -162,11 +166,12 @@ impl<'a> Reader<'a> {
             && self.was_slow.get()
             && data.manifest().is_some_and(|manifest| manifest.content_len() <= most);
         if is_wanted
-            && let Ok(cache) = Cache::of_user()
+            && let Ok(cache) = Cache::of(&self.env)
             && !cache.has(data.id())
         {
             let key = format!("{:?} {reading:?} {}", source.clone().anywhere(), hints.cache_key());
-            DecodedSet::new(&cache, &key, stamp_of(data)).save(data, has_unfinished_run);
+            DecodedSet::new(&cache, &key, stamp_of(data))
+                .save(data, |data_id| has_unfinished_run(&self.env, data_id));
         }
     }
 
@@ -188,15 +193,16 @@ impl<'a> Reader<'a> {
     ) -> Result<Data, FeaturesError> {
         self.fetch(pooled.backbone())?;
         if self.is_dry() {
-            let data = pooled.read(&request.reading, &request.hints, None)?;
+            let data = pooled.read(&self.env, &request.reading, &request.hints, None)?;
             let own = data.sample_count().saturating_sub(pooled.feature_only_photos());
             return self.skip_features(pooled.backbone(), own).map(|()| data);
         }
-        forecast::while_decoding(&self.progress, self.job, 0, 0.0);
+        forecast::while_decoding(&self.env, &self.progress, self.job, 0, 0.0);
         pooled.read(
+            &self.env,
             &request.reading,
             &request.hints,
-            Some(&mut self.progress.watch(Stage::Features)),
+            Some(&mut self.progress.watch(Stage::Features)?),
         )
     }
 
@@ -207,7 +213,7 @@ impl<'a> Reader<'a> {
 
     /// The same without telling helpers.
     pub(super) fn fetch_only(&self, id: &BackboneId) -> Result<(), FeaturesError> {
-        backbone::check_memory(id)?;
+        backbone::check_memory(&self.env, id)?;
         self.try_to_get(id)
     }
 
@@ -215,7 +221,7 @@ impl<'a> Reader<'a> {
     pub(super) fn fetch_optional(&self, id: &BackboneId) -> Result<(), FeaturesError> {
         self.try_to_get(id)?;
         self.check_fetched(id)?;
-        backbone::check_memory(id).map(|()| self.offer_weights(id))
+        backbone::check_memory(&self.env, id).map(|()| self.offer_weights(id))
     }
 
     fn try_to_get(&self, id: &BackboneId) -> Result<(), FeaturesError> {
@@ -225,24 +231,29 @@ impl<'a> Reader<'a> {
 
     /// Helpers then fetch these networks while this machine reads on.
     pub(super) fn offer_weights(&self, id: &BackboneId) {
-        self.team.iter().for_each(|team| team.offer_weights(id));
+        self.team.iter().for_each(|team| team.offer_weights(&self.env, id));
     }
 
     /// Fails if the run has to do without a network that it has tried to fetch. A dry run expects downloads to succeed.
     pub(super) fn check_fetched(&self, id: &BackboneId) -> Result<(), FeaturesError> {
         let can_get = |hub: Hub| hub.forbidden_by().is_none() || hub.downloads_for(id).is_empty();
-        if self.is_dry() && can_get(Hub::of_user()) { Ok(()) } else { backbone::require_files(id) }
+        if self.is_dry() && can_get(Hub::of(&self.env)) {
+            Ok(())
+        } else {
+            backbone::require_files(&self.env, id)
+        }
     }
 
     /// The same for a network that the run cannot do without. A dry run only lists it.
     pub(super) fn require(&self, id: &BackboneId) -> Result<(), FeaturesError> {
-        self.record(|dry| dry.need(id)).map_or_else(|| backbone::require_files(id), Ok)
+        self.record(|dry| dry.need(&self.env, id))
+            .map_or_else(|| backbone::require_files(&self.env, id), Ok)
     }
 
     /// `None` only in a dry run, if it would have to be fetched.
     pub(super) fn network(&self, id: &BackboneId) -> Result<Option<Arc<Backbone>>, FeaturesError> {
-        let is_absent = self.is_dry() && !backbone::missing_networks(id).is_empty();
-        (!is_absent).then(|| Backbone::cached(id)).transpose()
+        let is_absent = self.is_dry() && !backbone::missing_networks(&self.env, id).is_empty();
+        (!is_absent).then(|| Backbone::cached_in(&self.env, id)).transpose()
     }
 
     pub(super) fn load(&self, id: &BackboneId) -> Result<(), FeaturesError> {
@@ -251,7 +262,7 @@ impl<'a> Reader<'a> {
             self.progress.begin(Stage::Load);
         }
         self.record(|dry| {
-            dry.need(id);
+            dry.need(&self.env, id);
             dry.forecasts.insert(Stage::Load, forecast::USUAL_LOADING);
         });
         self.network(id).map(drop)
@@ -259,8 +270,8 @@ impl<'a> Reader<'a> {
 
     pub(super) fn seconds_per_photo(&self, id: &BackboneId) -> Result<f64, FeaturesError> {
         Ok(match self.network(id)? {
-            Some(network) => network.seconds_per_photo(&Pool::new(Pool::default_threads(1)), id),
-            None => forecast::usual_seconds_per_photo(id),
+            Some(network) => network.seconds_per_photo(&self.env.pool(), id),
+            None => forecast::usual_seconds_per_photo(&self.env, id),
         })
     }
 
@@ -283,21 +294,24 @@ impl<'a> Reader<'a> {
         if self.record(|dry| dry.resizes_photos) == Some(false) {
             return Ok(forecast::with_blank_photos(images, frame));
         }
-        let mut watch = self.progress.watch(Stage::Resize);
+        let mut watch = self.progress.watch(Stage::Resize)?;
         let kind = match storage {
             PhotoStorage::Pixels => "photos",
             PhotoStorage::Compact => "compact photos",
             PhotoStorage::Jpeg => "JPEG photos",
         };
         let key = format!("{:?} {kind} {frame:?}", source.clone().anywhere());
-        let cache = Cache::of_user().ok();
+        let cache = Cache::of(&self.env).ok();
         let cached = cache.as_ref().map(|cache| DecodedSet::new(cache, &key, stamp_of(images)));
         let photos = match cached.as_ref().and_then(DecodedSet::samples) {
             Some(photos) => photos,
             None => {
-                let reduced = backbone::reduce(images, source, frame, storage, &mut watch)?;
+                let reduced =
+                    backbone::reduce(&self.env, images, source, frame, storage, &mut watch)?;
                 cached
-                    .and_then(|cached| cached.save(&reduced, has_unfinished_run))
+                    .and_then(|cached| {
+                        cached.save(&reduced, |data_id| has_unfinished_run(&self.env, data_id))
+                    })
                     .unwrap_or(reduced)
             }
         };
@@ -311,18 +325,20 @@ impl<'a> Reader<'a> {
     ) -> Result<EncodedTable, FeaturesError> {
         self.before_network(&table)?;
         let seconds = table.texts().map_or(0.0, |texts| backbone::encoding_seconds(texts, id));
-        self.progress.forecast(Stage::Features, seconds / backbone::feature_threads() as f64);
+        self.progress
+            .forecast(Stage::Features, seconds / backbone::feature_threads(&self.env) as f64);
         if self.is_dry() {
             self.require(id)?;
             self.record(|dry| dry.features = Some(id.clone()));
-            return EncodedTable::blank(table, id);
+            return EncodedTable::blank(&self.env, table, id);
         }
         let began = Instant::now();
         let encoded = backbone::encode_texts(
+            &self.env,
             table,
             id,
             self.help(),
-            &mut self.progress.watch(Stage::Features),
+            &mut self.progress.watch(Stage::Features)?,
         );
         self.text_seconds.set(began.elapsed().as_secs_f64());
         encoded
@@ -345,15 +361,16 @@ impl<'a> Reader<'a> {
             self.skip_features(id, images.sample_count())?;
             return Ok(forecast::with_blank_features(&images, id));
         }
-        let mut report = self.progress.watch(Stage::Features);
+        let mut report = self.progress.watch(Stage::Features)?;
         let mut revise = self.shared_stages.watch(&self.progress);
         let mut watch = |done, of| {
-            report(done, of);
+            report(done, of)?;
             if self.team.is_some() {
                 revise(done, of);
             }
+            Ok(())
         };
-        backbone::extract_with(images, Some(source), id, turn, self.help(), &mut watch)
+        backbone::extract_with(&self.env, images, Some(source), id, turn, self.help(), &mut watch)
     }
 }
 
@@ -372,8 +389,8 @@ fn stamp_of(images: &Data) -> String {
 }
 
 /// Such a run needs its set, even after the files have changed.
-fn has_unfinished_run(data_id: &str) -> bool {
-    kept_runs().iter().any(|run| run.spec.data == data_id && !run.is_complete())
+fn has_unfinished_run(env: &Env, data_id: &str) -> bool {
+    kept_runs(env).iter().any(|run| run.spec.data == data_id && !run.is_complete())
 }
 
 #[cfg(test)]
@@ -426,8 +443,12 @@ mod tests {
         let hints = Hints { rules: Rules::V02, ..Hints::default() };
         let old = source.read_with(&plain, &hints, &mut |_, _| {}).unwrap();
         let spec = Spec::builder().batch_size(4).build(&old).unwrap();
-        let id =
-            || read_for(&spec, &source, plain.clone(), &mut |_: &_| ()).unwrap().id().to_owned();
+        let id = || {
+            read_for(Env::process(), &spec, &source, plain.clone(), &mut |_: &_| ())
+                .unwrap()
+                .id()
+                .to_owned()
+        };
         assert_eq!(id(), old.id(), "where the files are refused today");
         fs::write(temp.path().join("labels.csv"), list).unwrap();
         assert_eq!(id(), old.id(), "where they are another set");

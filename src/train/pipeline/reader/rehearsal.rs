@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use crate::{
     backbone::download::Hub,
     data::{BackboneId, Data},
+    env::Env,
     events::{Event, EventSink, Stage, report_parts::Download},
     train::sim::QuickModel,
 };
@@ -30,8 +31,8 @@ pub(crate) struct Rehearsal {
 }
 
 impl Rehearsal {
-    pub(crate) fn need(&mut self, id: &BackboneId) {
-        self.downloads.extend(Hub::of_user().downloads_for(id));
+    pub(crate) fn need(&mut self, env: &Env, id: &BackboneId) {
+        self.downloads.extend(Hub::of(env).downloads_for(id));
     }
 
     /// The time of the stages so far.

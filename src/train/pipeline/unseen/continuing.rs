@@ -42,7 +42,7 @@ impl Pipeline<'_> {
             }
         }
         if may_compare && !has_record {
-            request.hints.seen = seen::recorded(&initial.data).into();
+            request.hints.seen = seen::recorded(&self.reader.env, &initial.data).into();
         }
         let seen = seen_by(initial, !request.hints.seen.is_empty());
         self.reader.read_for(initial, &request.with_split(SplitPlan::new(SplitRule::Stable, seen)))

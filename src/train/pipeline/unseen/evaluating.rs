@@ -28,7 +28,8 @@ impl Reader<'_> {
         let if_tested = |data: Data| Some(data).filter(|data| data.shape().test > 0);
         let recorded = spec.split_record().and(seen_by(spec, false));
         let is_listed = recorded.as_ref().is_some_and(SeenSamples::is_complete);
-        let cached = if is_listed { Default::default() } else { seen::recorded(&spec.data) };
+        let cached =
+            if is_listed { Default::default() } else { seen::recorded(&self.env, &spec.data) };
         // The usual split of changed files is no test for these.
         let is_strict = is_continued(spec) || spec.test_share() == Some(0.0);
         let mut plan = request.hints.split.clone();

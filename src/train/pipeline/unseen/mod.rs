@@ -11,6 +11,7 @@ use crate::{
     backbone::initial_weights,
     cache::seen,
     data::{Data, Fingerprint, Remark, SeenSamples, Source, SplitRecord},
+    env::Env,
     model::Model,
     spec::{Run, Spec, has_listed_samples},
 };
@@ -53,22 +54,22 @@ fn with_warning(data: Data, may_leak: bool) -> Data {
 }
 
 /// Caches the training samples of a run, and those of the model that it starts from.
-pub(crate) fn record_seen(run: &Run) {
+pub(crate) fn record_seen(env: &Env, run: &Run) {
     let mut samples: BTreeSet<Fingerprint> = run.data.fingerprints().into_iter().collect();
     if samples.is_empty() {
         return;
     }
     let start = run.start.as_ref().and_then(|start| Model::read(Path::new(""), &start.file).ok());
     if let Some(Model { spec, .. }) = start {
-        let earlier = seen::recorded(&spec.data);
+        let earlier = seen::recorded(env, &spec.data);
         // The cache is trusted to have whatever a spec had no room for.
         if earlier.is_empty() && seen_by(&spec, false).is_some_and(|seen| seen.is_truncated()) {
-            return seen::forget(&run.spec.data);
+            return seen::forget(env, &run.spec.data);
         }
         samples.extend(earlier);
     }
-    samples.extend(seen::recorded(&run.spec.data));
-    if let Err(error) = seen::write(&run.spec.data, &samples) {
+    samples.extend(seen::recorded(env, &run.spec.data));
+    if let Err(error) = seen::write(env, &run.spec.data, &samples) {
         tracing::debug!(%error, "the training samples are not recorded");
     }
 }

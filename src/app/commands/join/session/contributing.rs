@@ -3,6 +3,7 @@
 use super::{super::selected_run::SelectedRun, Session};
 use crate::{
     app::commands::shared::{backbone::may_download, error::CommandError},
+    env::Env,
     events::{EventSink, notes::note},
     node::{
         description::Invitation,
@@ -20,7 +21,8 @@ impl Session {
     ) -> Result<(), CommandError> {
         let host = invitation.host_name.clone();
         let folder = folder_to_contribute(&self.given)?;
-        let connecting = Member::connect(invitation, self.network.clone(), folder, may_download);
+        let connecting =
+            Member::connect(Env::process(), invitation, self.network.clone(), folder, may_download);
         let mut member = self.runtime.block_on(connecting)?;
         self.follow_one_run();
         let mut has_trained = false;

@@ -11,6 +11,7 @@ use tokio::time::sleep;
 use super::{super::selected_run::SelectedRun, Session};
 use crate::{
     app::commands::shared::error::CommandError,
+    env::Env,
     events::{EventSink, notes::note},
     node::{
         Dismissal,
@@ -44,7 +45,7 @@ impl Session {
         }
         let takes_offers = self.config.audit_percent < AUDIT_ALL;
         self.runtime.block_on(async {
-            let lookout = Lookout::open(&self.network).await?;
+            let lookout = Lookout::open(Env::process(), &self.network).await?;
             let began = Instant::now();
             while began.elapsed() < LISTEN_TIME {
                 sleep(TICK).await;
@@ -53,7 +54,7 @@ impl Session {
                     let holder = offer.holder();
                     let label = entry.label();
                     note(sink, format!("{holder} has finished run {label}; fetching its model"));
-                    match offer.fetch_checkpoints(lookout.net(), sink).await {
+                    match offer.fetch_checkpoints(Env::process(), lookout.net(), sink).await {
                         Ok(checkpoints) => {
                             selected.fetched = checkpoints;
                             send_receipt(lookout.net(), entry.run).await;
@@ -86,7 +87,7 @@ pub(super) async fn until_offered(
     network: &Config,
     is_training: impl Fn() -> bool,
 ) -> Dismissal {
-    if let Ok(lookout) = Lookout::open(network).await {
+    if let Ok(lookout) = Lookout::open(Env::process(), network).await {
         while is_training() {
             sleep(ASK_AGAIN).await;
             if find_offer(lookout.net(), entry.run, |peer| was_member(entry, peer)).await.is_some()

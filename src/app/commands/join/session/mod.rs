@@ -24,6 +24,7 @@ use crate::{
         dashboard::Site,
         view,
     },
+    env::Env,
     events::{
         EventSink, NoteKind,
         notes::{note, report_data},
@@ -35,10 +36,7 @@ use crate::{
         description::{aim, group_id},
         joining::{
             federated_tables::adopt_statistics,
-            network::{
-                defaults::as_visitor,
-                endpoint::{Online, requests},
-            },
+            network::{defaults::as_visitor, endpoint::Online},
         },
         lifecycle::{
             archive::Archive,
@@ -48,7 +46,7 @@ use crate::{
         },
     },
     store::kept::catalogue::{Catalogue, Entry, Role, Storage},
-    system::{context::is_paused, entropy::private_seed},
+    system::entropy::private_seed,
     train::{
         advice::report_duration,
         config::{RunConfig, SpecArgsError},
@@ -95,7 +93,7 @@ impl Session {
         }
         let given = spec.read()?;
         let site = args.node.output.site(false)?;
-        let runtime = Online::start(&network)?;
+        let runtime = Online::start(Env::process(), &network)?;
         let role = match (args.wait, helps_all_day(&args, &given)) {
             (true, _) => Role::Helped,
             (false, true) => Role::Joined,
@@ -104,8 +102,12 @@ impl Session {
         let helps_all_day = helps_all_day(&args, &given);
         let lifecycle = if helps_all_day { Lifecycle::for_all_day } else { Lifecycle::for_one_run };
         let space = if role == Role::Asked { u64::MAX } else { u64::from(args.helper_space) << 20 };
-        let mut follower =
-            Follower::new(lifecycle, args.run.as_deref(), Some(Resources { threads, nice, space }));
+        let mut follower = Follower::new(
+            Env::process(),
+            lifecycle,
+            args.run.as_deref(),
+            Some(Resources { threads, nice, space }),
+        );
         if helps_all_day {
             runtime.set_offer(follower.make_offer(network.machine.id().key()));
         }
@@ -118,7 +120,7 @@ impl Session {
             signals,
             runtime,
             site,
-            catalogue: Catalogue::of_user(),
+            catalogue: Catalogue::of(Env::process()),
             role,
             entry: None,
             moves: 0,
@@ -131,24 +133,24 @@ impl Session {
         self.helps_all_day = false;
         self.role = Role::Asked;
         self.runtime.set_offer(None);
-        self.follower = Follower::new(Lifecycle::for_one_run, None, None);
+        self.follower = Follower::new(Env::process(), Lifecycle::for_one_run, None, None);
     }
 
     /// Joins what the flags or the network offer, and stays until it ends.
     pub(super) fn run(mut self) -> Result<(), CommandError> {
         stay_awake_while_busy();
         let mut sink = self.sink()?;
-        if is_paused() {
+        if Env::process().is_paused() {
             note(&mut *sink, "this machine is paused: it trains nothing until `ffp2p resume`");
         }
         let mut visitor = as_visitor(self.network.clone());
         let target =
             self.runtime.block_on(choose(&self.args, &self.given, &mut visitor, &mut *sink))?;
         self.network.secret = visitor.secret;
-        let books = Arc::new(Bookkeeper::new(&self.network));
+        let books = Arc::new(Bookkeeper::new(Env::process(), &self.network));
         self.runtime.spawn(Arc::clone(&books).keep_syncing(self.is_helper()));
         if self.is_helper() {
-            self.follower.serve(Archive::open(&self.network, books));
+            self.follower.serve(Archive::open(Env::process(), &self.network, books));
         }
         if self.helps_all_day {
             self.follower.resume_from(&self.scope());
@@ -255,7 +257,7 @@ impl Session {
             }
         });
         let Some(selected) = loaded.transpose()? else {
-            if live.is_some_and(|id| requests().is_stopped(id)) {
+            if live.is_some_and(|id| Env::process().requests().is_stopped(id)) {
                 note(sink, "the run was stopped");
             } else if live != self.follower.run() {
                 note(sink, "the run's machines are gone, and another run has work");
@@ -280,11 +282,10 @@ impl Session {
         let Some(entry) = self.entry.take() else { return };
         let next = self.follower.next_in_words();
         let message = match finished {
-            _ if selected.is_demonstration => {
-                (!requests().is_stopped(entry.network_id)).then(|| {
-                    format!("somebody has started {next}: the demonstration on digits gives way")
-                })
-            }
+            _ if selected.is_demonstration => (!Env::process()
+                .requests()
+                .is_stopped(entry.network_id))
+            .then(|| format!("somebody has started {next}: the demonstration on digits gives way")),
             Some(finished) => {
                 self.follower.archive(&entry, selected.inputs.spec(), *finished);
                 let id = entry.run.short();
@@ -338,11 +339,12 @@ impl Session {
         if !selected.is_new {
             report_data(sink, &run.data);
         } else if !self.args.leave_on_eof {
-            report_duration(sink, run, self.threads);
+            report_duration(Env::process(), sink, run, self.threads);
         }
         // A newcomer that has fetched the photos needs no warning.
         let is_owner = selected.announcement.is_some() || self.given.data.is_some();
-        let was_warned = selected.is_new && self.args.job(&self.given).shares_features();
+        let was_warned =
+            selected.is_new && self.args.job(&self.given).shares_features(Env::process());
         let exposure = exposure_note(spec, &self.network)
             .filter(|_| is_owner && !was_warned && !self.args.leave_on_eof);
         exposure
@@ -357,8 +359,10 @@ impl Session {
         if id != spec.run_id() {
             aim(&mut self.network, id);
         }
-        if let Some(adopted) =
-            selected.inputs.run().and_then(|own| adopt_statistics(&spec, own, &self.given))
+        if let Some(adopted) = selected
+            .inputs
+            .run()
+            .and_then(|own| adopt_statistics(Env::process(), &spec, own, &self.given))
         {
             selected.inputs = adopted.into();
         }

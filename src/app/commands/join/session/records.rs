@@ -13,12 +13,9 @@ use super::{
 use crate::{
     app::commands::shared::error::CommandError,
     data::Source,
+    env::Env,
     events::{EventSink, notes::note},
-    node::{
-        FoundRun, OwnState,
-        description::run_info,
-        joining::network::endpoint::{record_run, requests},
-    },
+    node::{FoundRun, OwnState, description::run_info, joining::network::endpoint::record_run},
     spec::{Spec, checkpoint::checkpoints_len},
     store::kept::{
         catalogue::{Catalogue, Entry, Role, Scope},
@@ -103,7 +100,7 @@ impl Session {
             )));
         }
         let entry = self.catalogue.record(entry, None);
-        let helped = HelpedRuns::of_user().filter(|_| self.is_helper());
+        let helped = HelpedRuns::of(Env::process()).filter(|_| self.is_helper());
         for old in helped.iter().flat_map(|helped| helped.prune(&entry, space - needed)) {
             note(
                 sink,
@@ -116,12 +113,19 @@ impl Session {
     /// Records the run, and asks for it if this machine starts it. A helper that merely resumes it does not.
     pub(super) fn record(&mut self, selected: &mut SelectedRun) -> Entry {
         let entry = self.entry_of(selected);
-        let known = requests().of(entry.network_id);
+        let known = Env::process().requests().of(entry.network_id);
         let asks_again =
             self.role == Role::Asked && known.get(&self.network.machine.id().key()).is_some();
         let asks = selected.is_new
             || selected.is_resumed && (asks_again || known.requesters().next().is_none());
-        let entry = record_run(&self.catalogue, entry, selected.ticket.take(), &self.network, asks);
+        let entry = record_run(
+            Env::process(),
+            &self.catalogue,
+            entry,
+            selected.ticket.take(),
+            &self.network,
+            asks,
+        );
         self.entry.insert(entry).clone()
     }
 }
@@ -164,7 +168,8 @@ pub(super) async fn keep_recording(
                 recorded.percent = recorded.percent.max(percent);
             };
             // A panic there has been logged.
-            let _ = spawn_blocking(move || Catalogue::of_user().amend(&before, change)).await;
+            let _ =
+                spawn_blocking(move || Catalogue::of(Env::process()).amend(&before, change)).await;
         }
         if let Ok(Err(_)) = tokio::time::timeout(RECORD_INTERVAL, state.changed()).await {
             return;

@@ -18,11 +18,9 @@ use crate::{
             access::enforce_recorded_guards, error::CommandError, run_notes::RunNotes,
         },
     },
+    env::Env,
     events::EventSink,
-    node::{
-        Departure, Fits, Launch, Node, Settings,
-        joining::{federated_tables::adopt_statistics, network::endpoint::requests},
-    },
+    node::{Departure, Fits, Launch, Node, Settings, joining::federated_tables::adopt_statistics},
     store::{
         StoreUser, Untrained,
         kept::{
@@ -91,8 +89,13 @@ impl Session {
         announcement.into_iter().for_each(|announcement| self.runtime.block_on(announcement.end()));
         let arrival = selected.arrival.as_ref().map(std::sync::Arc::downgrade).unwrap_or_default();
         let launch = Launch { arrival, inputs: inputs.clone(), is_demonstration, fetched };
-        let mut started =
-            self.runtime.block_on(Node::launch(launch, self.network.clone(), settings, sink))?;
+        let mut started = self.runtime.block_on(Node::launch(
+            Env::process(),
+            launch,
+            self.network.clone(),
+            settings,
+            sink,
+        ))?;
         if node.output.has_page() && !exit_when_done {
             started.report_final_confusion();
         }
@@ -103,7 +106,9 @@ impl Session {
         let abandoned = untrained.filter(|_| match &departure {
             Some(Departure::Move(to)) => to.spec != *inputs.spec(),
             Some(Departure::Recalled(finished)) => {
-                is_demonstration && finished.is_none() && !requests().is_stopped(entry.network_id)
+                is_demonstration
+                    && finished.is_none()
+                    && !Env::process().requests().is_stopped(entry.network_id)
             }
             None => false,
         });
@@ -155,7 +160,7 @@ impl Session {
         ));
         let reached = percent(&own_state.borrow());
         self.catalogue.amend(entry, |entry| entry.percent = reached);
-        self.catalogue.sync_requests(entry, requests());
+        self.catalogue.sync_requests(entry, Env::process().requests());
         departure
     }
 
@@ -170,10 +175,11 @@ impl Session {
         if selected.is_demonstration {
             self.catalogue.record(draft.clone(), None);
         }
-        requests().pin(draft.network_id);
-        self.catalogue.load_requests(draft, requests());
+        Env::process().requests().pin(draft.network_id);
+        self.catalogue.load_requests(draft, Env::process().requests());
         let named = self.args.node.store.as_deref();
-        let store = open_store(named, selected.inputs.spec(), StoreUser::Node, sink)?;
+        let store =
+            open_store(Env::process(), named, selected.inputs.spec(), StoreUser::Node, sink)?;
         let Some(disk) = &store.disk else { return Ok(store) };
         enforce_recorded_guards(
             &mut self.network,
@@ -182,10 +188,10 @@ impl Session {
             named.is_none() || self.args.leave_on_eof,
         )?;
         let Some(run) = selected.inputs.run() else { return Ok(store) };
-        record_start(selected.is_new.then_some(disk), &self.given, run);
+        record_start(Env::process(), selected.is_new.then_some(disk), &self.given, run);
         if named.is_none() {
-            record_data_path(&run.spec, self.given.data.as_deref());
-            cache_start_model(run);
+            record_data_path(Env::process(), &run.spec, self.given.data.as_deref());
+            cache_start_model(Env::process(), run);
         }
         Ok(store)
     }
@@ -195,7 +201,7 @@ impl Session {
         let own = selected.inputs.run()?.clone();
         let given = self.given.clone();
         let fits = Fits(Box::new(move |spec| {
-            is_untrained && adopt_statistics(spec, &own, &given).is_some()
+            is_untrained && adopt_statistics(Env::process(), spec, &own, &given).is_some()
         }));
         (self.moves < MAX_MOVES && self.network.run.is_none()).then_some(fits)
     }
@@ -214,7 +220,7 @@ impl Session {
         if let Some(run) = selected.inputs.run() {
             notes.explain_score(run);
             notes.watch_private_data(spec);
-            let data = self.given.data.clone().or_else(|| recorded_data_path(spec));
+            let data = self.given.data.clone().or_else(|| recorded_data_path(Env::process(), spec));
             notes.judge_photos(&RunConfig { data, ..self.given.clone() }, run, self.threads);
             if selected.is_new && self.moves == 0 {
                 notes.started(spec, selected.name.as_deref(), self.network.secret.is_some());

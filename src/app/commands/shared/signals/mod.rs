@@ -23,8 +23,8 @@ use self::{pause_file::PauseFile, system::Sources};
 use super::error::CommandError;
 use crate::{
     app::view::{self, layout::StatusLine},
+    env::Env,
     node::Control,
-    system::context::Context,
 };
 pub(crate) use pause_file::{ask_nodes, is_pause_file};
 pub(crate) use system::survive_pauses;
@@ -145,7 +145,7 @@ impl Signals {
         let mut pauses = PauseFile::new(is_node);
         let starts_paused = is_node && pauses.is_paused();
         dispatcher.lock().pause(starts_paused);
-        let control = Context::current().control().clone();
+        let control = Env::process().control().clone();
         control.set_paused(starts_paused);
         let thread = std::thread::spawn(move || {
             runtime.block_on(async {

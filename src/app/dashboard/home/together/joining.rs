@@ -7,6 +7,7 @@ use super::helper::{Helper, JoinTarget};
 use crate::{
     app::dashboard::home::{PageError, session::Session},
     data::counted,
+    env::Env,
     node::{
         JoinError, Network,
         description::{Invitation, contributing_line, is_invitation},
@@ -51,7 +52,7 @@ pub(in crate::app::dashboard::home) fn runs(
 ) -> Result<Value, PageError> {
     let network = on_any_port(&session.host().with_secret(secret)?);
     let Discovery { runs, locked, invitations, .. } =
-        on_network(async || discover_runs(&network).await)?;
+        on_network(async || discover_runs(Env::process(), &network).await)?;
 
     let own = session.invitation().and_then(|invitation| invitation.node());
     let others = invitations.iter().filter(|invitation| Some(invitation.host) != own);
@@ -82,7 +83,8 @@ fn project_for(
 ) -> Result<Project, PageError> {
     let classes = on_network(async || {
         let mut member =
-            Member::connect(invitation.clone(), network.clone(), None, |_| false).await?;
+            Member::connect(Env::process(), invitation.clone(), network.clone(), None, |_| false)
+                .await?;
         let classes = member.classes().await;
         member.leave().await;
         Ok(classes)
@@ -114,7 +116,7 @@ pub(in crate::app::dashboard::home) fn join(
     let mut target = JoinTarget::Run { id: id.clone() };
     let mut name = None;
     if Hash::from_hex(&id).is_some_and(is_invitation) {
-        let around = on_network(async || discover_runs(&network).await)?;
+        let around = on_network(async || discover_runs(Env::process(), &network).await)?;
         let invitation = around.invitation(Some(&id))?.ok_or_else(gone)?;
         let project =
             if with_photos { Some(project_for(session, &invitation, &network)?) } else { None };

@@ -28,6 +28,7 @@ use crate::{
         },
     },
     data::BackboneId,
+    env::Env,
     node::{
         description::contributing_line,
         invitation::{
@@ -108,8 +109,12 @@ impl OpenInvitation {
         let weights = project.weights();
         let name = run_name(project);
         project.choose_backbone(&weights)?;
-        let inviter =
-            Inviter::start(network, &name, host_state(project, &weights, &State::default()))?;
+        let inviter = Inviter::start(
+            Env::process(),
+            network,
+            &name,
+            host_state(project, &weights, &State::default()),
+        )?;
         Ok(Self {
             saved: Mutex::new(saved),
             name,
