@@ -15,6 +15,7 @@ pub(crate) mod tree;
 pub(crate) mod zip_archive;
 
 use crate::{
+    cancelled::TryWatch,
     error::{DataError, unreadable},
     set::Data,
     source::{
@@ -71,16 +72,16 @@ impl Source {
         })
     }
 
-    /// As [`Source::read_with`], in a workspace of the caller.
+    /// As [`Source::read_with`], in a workspace of the caller. The first error of `watch` ends the reading, with
+    /// an error that [`DataError::is_cancelled`]. What was decoded stays in the workspace.
     #[doc(hidden)]
     pub fn read_in(
         &self,
         workspace: &Workspace,
         reading: &Reading,
         hints: &Hints,
-        watch: &mut crate::TryWatch<'_>,
+        watch: &mut TryWatch<'_>,
     ) -> Result<Data, DataError> {
-        let watch = &mut |done, of| _ = watch(done, of);
         reading.check()?;
         if reading.image_size.is_some() && !matches!(self, Self::Folder { .. }) {
             return Err(DataError::Resized);

@@ -1,6 +1,7 @@
 //! Spreads independent pieces of work over a few threads, at once or in batches. The results do not depend on their number.
 
 use std::{
+    convert::Infallible,
     mem::take,
     panic::resume_unwind,
     sync::{
@@ -18,16 +19,28 @@ const MAX_THREADS: usize = 4;
 /// Below this many cells of a table, threads cost more than they save.
 const FEW_CELLS: usize = 100_000;
 
-/// The result of each of `count` pieces, which have so many `cells` in all. `watch` gets the number of a piece
-/// that this thread has finished.
+/// The result of each of `count` pieces, which have so many `cells` in all.
 pub(crate) fn map<T: Send + Sync>(
     count: usize,
     cells: usize,
     work: impl Fn(usize) -> T + Sync,
-    watch: &mut dyn FnMut(usize),
 ) -> Vec<T> {
-    let threads = if cells < FEW_CELLS { 1 } else { cores().min(MAX_THREADS) };
-    map_on(threads, count, work, watch)
+    map_on(threads_for(cells), count, work)
+}
+
+/// As [`map`]. `watch` gets the number of each piece that this thread finishes. After its first error, no thread
+/// begins another piece.
+pub(crate) fn try_map<T: Send + Sync, E>(
+    count: usize,
+    cells: usize,
+    work: impl Fn(usize) -> T + Sync,
+    watch: &mut dyn FnMut(usize) -> Result<(), E>,
+) -> Result<Vec<T>, E> {
+    try_map_on(threads_for(cells), count, work, watch)
+}
+
+fn threads_for(cells: usize) -> usize {
+    if cells < FEW_CELLS { 1 } else { cores().min(MAX_THREADS) }
 }
 
 pub(crate) fn cores() -> usize {
@@ -39,8 +52,17 @@ pub(crate) fn map_on<T: Send + Sync>(
     threads: usize,
     count: usize,
     work: impl Fn(usize) -> T + Sync,
-    watch: &mut dyn FnMut(usize),
 ) -> Vec<T> {
+    let Ok(results) = try_map_on(threads, count, work, &mut |_| Ok::<_, Infallible>(()));
+    results
+}
+
+fn try_map_on<T: Send + Sync, E>(
+    threads: usize,
+    count: usize,
+    work: impl Fn(usize) -> T + Sync,
+    watch: &mut dyn FnMut(usize) -> Result<(), E>,
+) -> Result<Vec<T>, E> {
     let results: Vec<OnceLock<T>> = (0..count).map(|_| OnceLock::new()).collect();
     let next = AtomicUsize::new(0);
     let step = || {
@@ -54,10 +76,14 @@ pub(crate) fn map_on<T: Send + Sync>(
             drop(thread::Builder::new().spawn_scoped(scope, || while step().is_some() {}));
         }
         while let Some(piece) = step() {
-            watch(piece);
+            if let Err(error) = watch(piece) {
+                next.store(count, Ordering::Relaxed);
+                return Err(error);
+            }
         }
-    });
-    results.into_iter().filter_map(OnceLock::into_inner).collect()
+        Ok(())
+    })?;
+    Ok(results.into_iter().filter_map(OnceLock::into_inner).collect())
 }
 
 /// The files and the bytes that a thread gets at a time.
@@ -124,7 +150,7 @@ impl<'scope, 'env, File: Send + Sync, Output: Send + Sync>
         let batch = take(&mut self.batch);
         self.batch_bytes = 0;
         move || {
-            let results = map_on(threads, batch.len(), |at| work(&batch[at]), &mut |_| {});
+            let results = map_on(threads, batch.len(), |at| work(&batch[at]));
             batch.into_iter().zip(results).collect()
         }
     }
@@ -142,7 +168,27 @@ mod tests {
     #[test]
     fn results_keep_their_order() {
         for cells in [0, FEW_CELLS] {
-            assert!(map(500, cells, |piece| piece, &mut |_| {}).into_iter().eq(0..500));
+            assert!(map(500, cells, |piece| piece).into_iter().eq(0..500));
         }
+    }
+
+    #[test]
+    fn an_error_of_the_watch_stops_all_threads() {
+        let caller = thread::current().id();
+        let has_failed = OnceLock::new();
+        let done = AtomicUsize::new(0);
+        let work = |_| {
+            if thread::current().id() != caller {
+                has_failed.wait();
+                thread::sleep(std::time::Duration::from_millis(10));
+            }
+            done.fetch_add(1, Ordering::Relaxed);
+        };
+        let result = try_map_on(3, 5000, work, &mut |_| {
+            has_failed.set(()).unwrap();
+            Err("enough")
+        });
+        assert_eq!(result, Err("enough"));
+        assert!(done.into_inner() < 5000);
     }
 }

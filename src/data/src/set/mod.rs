@@ -674,7 +674,7 @@ impl Data {
         }
         for batch in samples.chunks(BATCH) {
             let photo = |at: usize| enlarged(self.shape().dims(), &self.sample(batch[at]), frame);
-            let photos = threads::map_on(threads, batch.len(), photo, &mut |_| {});
+            let photos = threads::map_on(threads, batch.len(), photo);
             if self.check().is_err()
                 || !batch.iter().zip(photos).all(|(sample, photo)| each(*sample, photo))
             {

@@ -130,7 +130,7 @@ pub(super) fn hashed(manifest: &Manifest, splits: &[Split; 2]) -> Manifest {
     };
     let readers = count.div_ceil(PIECES_PER_READER).min(MAX_READERS);
     let readers = if memory::require((5 * PIECE * readers) as u64).is_ok() { readers } else { 1 };
-    manifest.clone().with_pieces(threads::map_on(readers, count, hash, &mut |_| {}))
+    manifest.clone().with_pieces(threads::map_on(readers, count, hash))
 }
 
 /// The samples of a store that holds the content of `manifest`. A sample gets its place once its pieces are verified.

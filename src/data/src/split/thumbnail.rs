@@ -160,8 +160,7 @@ fn sketches(thumbnails: &[Thumbnail]) -> Vec<Sketch> {
             images.flat_map(|image| thumbnails[image].views().map(move |view| sketch(image, view))),
         )
     };
-    threads::map(thumbnails.len().div_ceil(BATCH), thumbnails.len() * BITS, of_batch, &mut |_| {})
-        .concat()
+    threads::map(thumbnails.len().div_ceil(BATCH), thumbnails.len() * BITS, of_batch).concat()
 }
 
 /// Finds near thumbnails among many, by locality-sensitive hashing (Charikar 2002).

@@ -20,6 +20,7 @@ use super::{
     tree::{Address, FileTree},
 };
 use crate::{
+    cancelled::TryWatch,
     compat::Behaviour,
     contents::names::Medium,
     error::DataError,
@@ -27,11 +28,7 @@ use crate::{
     key::list_key,
     picture::ImageFlaw,
     set::Data,
-    source::{
-        hints::Hints,
-        reading::{Reading, Watch},
-        remark::Remark,
-    },
+    source::{hints::Hints, reading::Reading, remark::Remark},
     split::subjects::ListColumn,
     store::workspace::Workspace,
     text::path_from_bytes,
@@ -54,7 +51,7 @@ pub(super) fn read(
     reading: &Reading,
     hints: &Hints,
     workspace: &Workspace,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Data, DataError> {
     let listed = samples::list(open_tree(path, hints)?, reading, hints, workspace.threads)?;
     samples::load(listed, reading, hints, workspace, watch)
@@ -193,7 +190,7 @@ fn open(
     path: &Path,
     reading: &Reading,
     hints: &Hints,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Data, DataError> {
     read(path, reading, hints, &Workspace::default(), watch)
 }

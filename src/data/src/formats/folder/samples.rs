@@ -11,6 +11,7 @@ use super::{
     listing::{Inventory, ListedFile, ListedTarget},
 };
 use crate::{
+    cancelled::TryWatch,
     conventions::Conventions,
     error::{DataError, also_unusable, unreadable},
     formats::tree::FileTree,
@@ -25,7 +26,7 @@ use crate::{
     set::{self, Data, Split},
     source::{
         hints::Hints,
-        reading::{Reading, Watch},
+        reading::Reading,
         remark::{Remark, others},
     },
     split::{
@@ -142,7 +143,7 @@ pub(super) fn load(
     reading: &Reading,
     hints: &Hints,
     workspace: &Workspace,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Data, DataError> {
     let mut remarks = set.all_remarks();
     let Inventory { has_test_split, .. } = set;

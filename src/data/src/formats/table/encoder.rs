@@ -309,12 +309,9 @@ impl Flaws {
         width: usize,
     ) -> Vec<u8> {
         let batches = Vec::from_iter(rows.chunks(BATCH));
-        let encoded = threads::map(
-            batches.len(),
-            rows.len() * width,
-            |at| Self::encode_batch(encoder, batches[at]),
-            &mut |_| {},
-        );
+        let encoded = threads::map(batches.len(), rows.len() * width, |at| {
+            Self::encode_batch(encoder, batches[at])
+        });
 
         let mut all = Vec::with_capacity(rows.len() * width);
         for (flaws, bytes) in encoded {

@@ -22,6 +22,7 @@ mod targets;
 use std::path::Path;
 
 use crate::{
+    cancelled::TryWatch,
     column::Column,
     conventions::{Conventions, Details},
     error::{DataError, unreadable},
@@ -36,7 +37,7 @@ use crate::{
     set::{Data, Split, TestRows},
     source::{
         hints::Hints,
-        reading::{Reading, Watch},
+        reading::Reading,
         remark::{Remark, others},
     },
     split::{self, Fingerprint, Sample},
@@ -69,7 +70,7 @@ pub(crate) fn open(
     reading: &Reading,
     hints: &Hints,
     workspace: &Workspace,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Data, DataError> {
     let reading = &Reading { table: Column::with_placeholders(&reading.table), ..reading.clone() };
     let mut found = tables(path, label, reading, hints, Threshold::for_training(hints), watch)?;
@@ -82,7 +83,7 @@ pub(crate) fn open(
             label_remarks.push(regression_remark(&column, may_be_classes));
             drop(found);
             let threshold = Threshold::for_training(hints);
-            let found = tables(path, Some(&column), reading, hints, threshold, &mut |_, _| {})?;
+            let found = tables(path, Some(&column), reading, hints, threshold, &mut |_, _| Ok(()))?;
             return Ok(into_set(
                 &Tables { label_remarks, ..found },
                 reading,
@@ -108,13 +109,13 @@ pub(crate) fn open(
             && !is_parquet_file(table.sheet.file())
     });
     if is_newly_long {
-        found = tables(path, label, reading, hints, Threshold::TRAINING, &mut |_, _| {})?;
+        found = tables(path, label, reading, hints, Threshold::TRAINING, &mut |_, _| Ok(()))?;
     }
 
     let has_moved = found.first.order_by_spelling()
         | found.test.as_mut().is_some_and(LabelledRows::order_by_spelling);
     if is_newly_long || has_moved {
-        Ok(into_set(&found, reading, hints, workspace, &mut |_, _| {})?)
+        Ok(into_set(&found, reading, hints, workspace, &mut |_, _| Ok(()))?)
     } else {
         Ok(data)
     }
@@ -162,7 +163,7 @@ fn into_set(
     reading: &Reading,
     hints: &Hints,
     workspace: &Workspace,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Data, Refusal> {
     let Tables { first, test, form, .. } = tables;
     let hints = &form.as_ref().map_or_else(|| hints.clone(), |form| hints.with_task(form.task()));
@@ -215,7 +216,7 @@ fn encode_in_memory(
     job: Job<'_>,
     workspace: &Workspace,
     remarks: &mut Vec<Remark>,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Encoded, Refusal> {
     let Job { tables, reading, hints, .. } = job;
     let first @ LabelledRows { sheet, .. } = &tables.first;
@@ -324,7 +325,7 @@ impl Job<'_> {
         train: &[Sample<'_>],
         test: &[Sample<'_>],
         remarks: &mut Vec<Remark>,
-        watch: &mut Watch<'_>,
+        watch: &mut TryWatch<'_>,
     ) -> Result<Inputs, DataError> {
         let Self { tables, grouping, reading, hints, .. } = self;
         let first @ LabelledRows { sheet, .. } = &tables.first;
@@ -414,13 +415,13 @@ fn encode(
     hints: &Hints,
     texts: &mut Texts,
     remarks: &mut Vec<Remark>,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<[Split; 2], DataError> {
     let mut flaws = Flaws::default();
     let width = inputs.len();
     let mut done = 0;
     let all: usize = splits.iter().map(|(_, rows)| rows.len()).sum();
-    let [train, test] = splits.map(|(sheet, rows)| {
+    let mut encode_split = |(sheet, rows): (&Sheet, &[Sample<'_>])| -> Result<Split, DataError> {
         let encoder = Encoder::new(sheet, inputs, hints)?;
         let new: Vec<_> =
             others(encoder.remarks()).filter(|remark| !remarks.contains(remark)).collect();
@@ -438,7 +439,7 @@ fn encode(
                 pixels[at * width..][..width].copy_from_slice(bytes);
             }
             done += places.len();
-            watch(FITTED + (WHOLE - FITTED) * (done - 1) / all, WHOLE);
+            watch(FITTED + (WHOLE - FITTED) * (done - 1) / all, WHOLE)?;
         }
         if Column::texts(inputs).next().is_some() {
             for sample in rows {
@@ -446,10 +447,12 @@ fn encode(
             }
         }
         let labels = rows.iter().map(|row| row.label).collect();
-        Ok::<_, DataError>(Split::new(Images { width, pixels }, labels))
-    });
+        Ok(Split::new(Images { width, pixels }, labels))
+    };
+
+    let splits = [encode_split(splits[0])?, encode_split(splits[1])?];
     remarks.extend(flaws.remarks());
-    Ok([train?, test?])
+    Ok(splits)
 }
 
 #[cfg(test)]

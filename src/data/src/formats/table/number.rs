@@ -10,7 +10,6 @@ use crate::{
     formats::numeral::{Mark, Numeral, Plain},
     label::vocabulary::most_frequent,
     limits::{memory, threads},
-    source::reading::Watch,
 };
 
 /// Values that are kept, which take 512 MiB. The columns beyond are parsed at each use.
@@ -28,13 +27,17 @@ pub(crate) struct Numbers {
 
 impl Numbers {
     /// `sizes` are the columns that a model reads as numbers, with the size of those in training.
-    pub(crate) fn of(table: &Parsed, sizes: &[(usize, f64)], watch: &mut Watch<'_>) -> Vec<Self> {
+    pub(crate) fn of<E>(
+        table: &Parsed,
+        sizes: &[(usize, f64)],
+        watch: &mut dyn FnMut(usize, usize) -> Result<(), E>,
+    ) -> Result<Vec<Self>, E> {
         let rows = table.samples.len();
         let columns = table.header.len();
         let groups = columns.div_ceil(GROUP);
         let of_group = |at: usize| survey(table, at * GROUP..columns.min((at + 1) * GROUP));
         let mut report = |at| watch(SPLIT + (NUMBERS_READ - SPLIT) * (at + 1) / groups, WHOLE);
-        let found = threads::map(groups, rows * columns, of_group, &mut report);
+        let found = threads::try_map(groups, rows * columns, of_group, &mut report)?;
         let (mut notations, values): (Vec<Notation>, Vec<_>) = found.into_iter().flatten().unzip();
         for column in &table.numeric {
             notations[*column].use_point();
@@ -51,7 +54,7 @@ impl Numbers {
             notation.complete(|row| table.records.cell(table.samples[row], column), &mut values);
             all.push(Self { notation, values });
         }
-        all
+        Ok(all)
     }
 
     /// The numbers of other rows of the same file.
@@ -68,7 +71,7 @@ impl Numbers {
                 |row: &usize| notation.read(block.records.cell(*row, column)).unwrap_or(f64::NAN);
             Self { values: kept.iter().map(value).collect(), notation }
         };
-        threads::map(columns.len(), block.records.cell_count(), of_column, &mut |_| {})
+        threads::map(columns.len(), block.records.cell_count(), of_column)
     }
 
     /// The memory that reading so many takes.

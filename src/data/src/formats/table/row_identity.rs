@@ -155,8 +155,7 @@ fn identities(
 fn fingerprints(sheet: &Sheet, columns: &[usize]) -> Vec<Fingerprint> {
     let batches = sheet.rows().div_ceil(BATCH);
     let cells = sheet.rows() * columns.len();
-    threads::map(batches, cells, |batch| batch_fingerprints(sheet, columns, batch), &mut |_| {})
-        .concat()
+    threads::map(batches, cells, |batch| batch_fingerprints(sheet, columns, batch)).concat()
 }
 
 fn batch_fingerprints(sheet: &Sheet, columns: &[usize], batch: usize) -> Vec<Fingerprint> {

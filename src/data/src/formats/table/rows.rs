@@ -253,8 +253,7 @@ fn hashes(
         hashes
     };
 
-    let mut all =
-        threads::map(batches.len(), rows.len() * columns.len(), of_batch, &mut |_| {}).concat();
+    let mut all = threads::map(batches.len(), rows.len() * columns.len(), of_batch).concat();
     let start = |(hash, _): &(Hash, usize)| hash.first_chunk().copied().map(u64::from_be_bytes);
     all.sort_unstable_by(|a, b| start(a).cmp(&start(b)).then_with(|| a.cmp(b)));
     all

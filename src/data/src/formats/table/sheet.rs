@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    convert::Infallible,
     path::{Path, PathBuf},
     sync::OnceLock,
 };
@@ -20,6 +21,7 @@ use super::{
     },
 };
 use crate::{
+    cancelled::{Cancelled, TryWatch},
     column::Column,
     error::{DataError, unreadable},
     label::{
@@ -28,7 +30,6 @@ use crate::{
         vocabulary::{is_missing, loose_name},
     },
     limits::memory,
-    source::reading::Watch,
     summary::listed_names,
     text::shown,
 };
@@ -63,7 +64,7 @@ impl Sheet {
     pub(crate) fn of_list(file: &Path, bytes: &[u8], task: Task) -> Result<Self, DataError> {
         let content = Content::unpacked(file, bytes.to_vec(), bytes.len() as u64)?;
         let expected = Expected { is_list: true, task, ..Expected::default() };
-        Ok(Self::named(file, readers::parse(file, content, &expected, &mut |_, _| {})?))
+        Ok(Self::named(file, readers::parse(file, content, &expected, &mut |_, _| Ok(()))?))
     }
 
     /// `inputs` are those of a model, if the table is read for one.
@@ -72,7 +73,7 @@ impl Sheet {
         expected: &Expected,
         inputs: &[Column],
         threshold: Threshold,
-        watch: &mut Watch<'_>,
+        watch: &mut TryWatch<'_>,
     ) -> Result<Self, DataError> {
         let (long, sample) = LongFile::survey(table, expected, threshold, watch)?.unzip();
         let parsed = sample.map_or_else(|| readers::parse_table(table, expected, watch), Ok)?;
@@ -220,8 +221,7 @@ impl Sheet {
     }
 
     fn with_rows(&self, rows: Parsed, columns: std::ops::Range<usize>) -> Self {
-        let numbers =
-            Numbers::like(&self.read_numbers(&mut |_, _| {})[columns.clone()], &rows).into();
+        let numbers = Numbers::like(&self.numbers()[columns.clone()], &rows).into();
         Self {
             numbers,
             ..Self::named(&self.file, Parsed { header: self.names[columns].to_vec(), ..rows })
@@ -234,18 +234,30 @@ impl Sheet {
         memory::require(bytes as u64).map_err(unreadable(&self.file))
     }
 
-    /// Parses the numbers of all columns, unless that has been done.
+    /// Parses the numbers of all columns now, unless that has been done.
+    pub(super) fn read_numbers(&self, watch: &mut TryWatch<'_>) -> Result<(), Cancelled> {
+        if self.numbers.get().is_none() {
+            let numbers = Numbers::of(&self.parsed, &self.sizes_by_column(), watch)?;
+            self.numbers.get_or_init(|| numbers);
+        }
+        Ok(())
+    }
+
     #[inline]
-    pub(super) fn read_numbers(&self, watch: &mut Watch<'_>) -> &[Numbers] {
+    fn numbers(&self) -> &[Numbers] {
         self.numbers.get_or_init(|| {
-            let sizes =
-                self.sizes.iter().filter_map(|(name, size)| Some((self.find(name)?, *size)));
-            Numbers::of(&self.parsed, &Vec::from_iter(sizes), watch)
+            let unwatched = &mut |_, _| Ok::<_, Infallible>(());
+            let Ok(numbers) = Numbers::of(&self.parsed, &self.sizes_by_column(), unwatched);
+            numbers
         })
     }
 
+    fn sizes_by_column(&self) -> Vec<(usize, f64)> {
+        self.sizes.iter().filter_map(|(name, size)| Some((self.find(name)?, *size))).collect()
+    }
+
     pub(super) fn has_percent_signs(&self, column: usize) -> bool {
-        self.read_numbers(&mut |_, _| {})[column].notation.is_percent()
+        self.numbers()[column].notation.is_percent()
     }
 
     /// The column that the file itself names as the label.
@@ -287,7 +299,7 @@ impl Sheet {
 
     /// Remarks on guesses and skipped rows.
     pub(super) fn remarks(&self) -> Vec<String> {
-        let mut columns = self.read_numbers(&mut |_, _| {}).iter().zip(&self.names);
+        let mut columns = self.numbers().iter().zip(&self.names);
         let guess = columns.find_map(|(numbers, name)| {
             let (cell, value) = numbers.notation.guess()?;
             Some(format!("`{cell}` in `{}` is read as {value}", shown(name)))
@@ -329,7 +341,7 @@ impl Sheet {
     /// A look-up; fastest down a column, in the order of the rows.
     #[inline]
     pub(super) fn number(&self, row: usize, column: usize) -> Option<f64> {
-        self.read_numbers(&mut |_, _| {})[column].at(row, || self.cell(row, column))
+        self.numbers()[column].at(row, || self.cell(row, column))
     }
 
     /// Whether no number in a column is a fraction.
@@ -340,7 +352,7 @@ impl Sheet {
 
     /// The number in any text, read as the cells of a column are.
     pub(crate) fn number_like(&self, column: usize, text: &str) -> Option<f64> {
-        self.read_numbers(&mut |_, _| {})[column].notation.read(text)
+        self.numbers()[column].notation.read(text)
     }
 
     /// The column of this name, or the only one that differs from it in case and punctuation alone.

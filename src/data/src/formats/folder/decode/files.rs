@@ -107,7 +107,7 @@ impl Files {
             Address::Path(path) => key_of(&[path.as_os_str().as_encoded_bytes(), &state(path)]),
             Address::Entry(position) => key_of(&[&position.to_le_bytes(), &of_archive]),
         };
-        let states = map_on(threads, addresses.len(), key, &mut |_| {});
+        let states = map_on(threads, addresses.len(), key);
         Self { root: root.to_owned(), shards, addresses, states, behaviour, threads }
     }
 
@@ -150,9 +150,7 @@ impl Files {
                     }
                     (kept, _) => Ok::<_, DataError>(kept),
                 };
-            for (at, result) in
-                (number * size..).zip(map_on(self.threads, batch.len(), result, &mut |_| {}))
-            {
+            for (at, result) in (number * size..).zip(map_on(self.threads, batch.len(), result)) {
                 let Some(output) = result? else {
                     packed.push(at);
                     continue;

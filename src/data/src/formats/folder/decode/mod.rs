@@ -10,6 +10,7 @@ use std::{
 };
 
 use crate::{
+    cancelled::{Cancelled, TryWatch},
     error::{DataError, unreadable},
     frame::Frame,
     limits::{self, in_units, memory},
@@ -18,7 +19,7 @@ use crate::{
     shape::Dims,
     source::{
         hints::Hints,
-        reading::{Reading, SIDE, Watch},
+        reading::{Reading, SIDE},
         remark::{Remark, others},
     },
     store::{
@@ -66,7 +67,7 @@ impl Pass<'_> {
         &self,
         hints: &Hints,
         remarks: &mut Vec<Remark>,
-        watch: &mut Watch<'_>,
+        watch: &mut TryWatch<'_>,
     ) -> Result<Decoded, DataError> {
         let resizes = AtomicBool::new(false);
         let assumed =
@@ -105,15 +106,15 @@ impl Pass<'_> {
         &self,
         tones: Tones,
         resizes: &AtomicBool,
-        watch: &mut Watch<'_>,
+        watch: &mut TryWatch<'_>,
     ) -> Result<Findings, DataError> {
         let Self { files, workspace, .. } = *self;
         let count = files.count();
         let mut findings = Findings::new(count);
         let mut done = 0;
         let mut report = || {
-            watch(done, count);
             done += 1;
+            watch(done - 1, count)
         };
         let room = &AtomicU64::new(disk_room(&workspace.folder) / DISK_PARTS);
         let previewer = |keeping| Previewer {
@@ -165,7 +166,7 @@ impl Pass<'_> {
                 &findings.rows_where(|preview| !preview.is_resized),
                 &previewer,
                 &mut findings,
-                &mut || (),
+                &mut || Ok(()),
             )?;
         }
         Ok(findings)
@@ -176,12 +177,15 @@ impl Pass<'_> {
         rows: &[usize],
         previewer: &Previewer<'_>,
         findings: &mut Findings,
-        report: &mut dyn FnMut(),
+        report: &mut dyn FnMut() -> Result<(), Cancelled>,
     ) -> Result<(), DataError> {
         let mut outcome = Ok(());
         let mut bytes = 0;
         self.files.visit(rows, previewer, &mut |at, result| {
-            report();
+            if let Err(cancelled) = report() {
+                outcome = Err(cancelled.into());
+                return false;
+            }
             outcome = match result {
                 Ok(Err(flaw)) if flaw == ImageFlaw::NO_MEMORY => Err(self.files.no_memory()),
                 result => result

@@ -25,7 +25,7 @@ fn earlier_runs_find_their_sets_without_heic() {
     let workspace = Workspace::default();
     let by = |rules| {
         let hints = Hints { rules, ..Hints::default() };
-        read(dir.path(), &Reading::default(), &hints, &workspace, &mut |_, _| {}).unwrap()
+        read(dir.path(), &Reading::default(), &hints, &workspace, &mut |_, _| Ok(())).unwrap()
     };
     let before = by(Rules::V06);
     for name in ["train/cat/misnamed.jpg", "train/cat/4.heic"] {

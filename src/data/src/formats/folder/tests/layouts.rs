@@ -4,7 +4,7 @@ use super::{png, put, tar};
 use crate::{Rules, digits::Stream, formats::folder::*};
 
 fn read(path: &Path, test_only: bool, hints: &Hints) -> Data {
-    open(path, &Reading { test_only, ..Reading::default() }, hints, &mut |_, _| {}).unwrap()
+    open(path, &Reading { test_only, ..Reading::default() }, hints, &mut |_, _| Ok(())).unwrap()
 }
 
 #[test]

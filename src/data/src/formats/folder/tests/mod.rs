@@ -18,7 +18,7 @@ use crate::{
 
 /// Opens a set to train on.
 fn open(path: &Path) -> Result<Data, DataError> {
-    super::open(path, &Reading::default(), &Hints::default(), &mut |_, _| {})
+    super::open(path, &Reading::default(), &Hints::default(), &mut |_, _| Ok(()))
 }
 
 pub(super) fn put(dir: &Path, name: &str, bytes: &[u8]) {
@@ -194,7 +194,7 @@ fn images_of_several_sizes_become_squares_of_one() {
     assert!(plain.found().unwrap().contains("--image-size N"), "{}", plain.found().unwrap());
     let sized = |side| {
         let reading = Reading { image_size: Some(side), ..Reading::default() };
-        super::open(dir.path(), &reading, &Hints::default(), &mut |_, _| {})
+        super::open(dir.path(), &reading, &Hints::default(), &mut |_, _| Ok(()))
     };
     assert_eq!(sized(64).unwrap().id(), plain.id());
     let small = sized(5).unwrap();
@@ -215,7 +215,7 @@ fn grey_images_among_colour_ones_become_colour() {
     assert_eq!(data.train(1).row(5), colours, "the third dog");
     assert_eq!(data.train(1).row(6), [255; 18], "what is transparent is white");
     let grey = Reading { colour: true, ..Reading::default() };
-    let data = super::open(small().path(), &grey, &Hints::default(), &mut |_, _| {}).unwrap();
+    let data = super::open(small().path(), &grey, &Hints::default(), &mut |_, _| Ok(())).unwrap();
     assert_eq!(data.test(1).0.row(1), [22; 18]);
 }
 
@@ -254,10 +254,10 @@ fn without_a_test_split_a_share_of_each_class_is_held_out() {
     assert_eq!(open(other.path()).unwrap().id(), data.id());
     assert_eq!(open(&packed).unwrap().id(), data.id());
     let split = Reading { test_share: Some(0.5), ..Reading::default() };
-    let data = super::open(dir.path(), &split, &Hints::default(), &mut |_, _| {}).unwrap();
+    let data = super::open(dir.path(), &split, &Hints::default(), &mut |_, _| Ok(())).unwrap();
     assert_eq!((data.shape().train, data.shape().test), (21, 19));
     let all = Reading { test_share: Some(1.0), ..Reading::TO_TEST };
-    let data = super::open(dir.path(), &all, &Hints::default(), &mut |_, _| {}).unwrap();
+    let data = super::open(dir.path(), &all, &Hints::default(), &mut |_, _| Ok(())).unwrap();
     assert_eq!((data.shape().train, data.shape().test), (0, 40));
 }
 

@@ -16,7 +16,7 @@ fn open(path: &Path, test_only: bool) -> Result<Data, DataError> {
         path,
         &Reading { test_only, ..Reading::default() },
         &Hints::default(),
-        &mut |_, _| {},
+        &mut |_, _| Ok(()),
     )
 }
 

@@ -42,7 +42,7 @@ fn a_file_is_read_once_unless_it_changes() {
             .with_frames(Some(Arc::new(move |_: &_| vec![frame])));
         let read = || {
             source
-                .read_in(&workspace, &Reading::default(), &Hints::default(), &mut |_, _| {})
+                .read_in(&workspace, &Reading::default(), &Hints::default(), &mut |_, _| Ok(()))
                 .unwrap()
         };
         let first = read();

@@ -29,7 +29,7 @@ fn zip(files: &[(Vec<u8>, Vec<u8>)], method: u8) -> Vec<u8> {
 fn read(bytes: &[u8], rules: Rules) -> Result<Data, DataError> {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(file.path(), bytes).unwrap();
-    open(file.path(), &Reading::default(), &Hints { rules, ..Hints::default() }, &mut |_, _| {})
+    open(file.path(), &Reading::default(), &Hints { rules, ..Hints::default() }, &mut |_, _| Ok(()))
 }
 
 fn files(classes: &[&str], encoding: &'static encoding_rs::Encoding) -> Vec<(Vec<u8>, Vec<u8>)> {

@@ -11,10 +11,10 @@ mod separator;
 use std::{borrow::Cow, collections::BTreeSet, path::Path};
 
 use crate::{
+    cancelled::TryWatch,
     error::{DataError, unreadable},
     file_type::{self, Form},
     limits::memory,
-    source::reading::Watch,
 };
 use header::Layout;
 use parsed::{
@@ -51,7 +51,7 @@ pub(super) fn split(
     file: &Path,
     text: &str,
     expected: &Expected,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<(Records, Syntax), DataError> {
     // DOS ends a file with Ctrl-Z.
     let (syntax, text) = separator::detect(text.trim_end_matches('\u{1a}'), expected);
@@ -65,9 +65,11 @@ pub(super) fn split(
     let records = Records::reserved(text.len(), rows * syntax.width).map_err(unreadable(file))?;
     let records = records.split(text, syntax, MAX_ROWS, |line, left| {
         if line.is_multiple_of(REPORTED_ROWS) {
-            watch((text.len() - left) / text.len().div_ceil(SPLIT), WHOLE);
+            watch((text.len() - left) / text.len().div_ceil(SPLIT), WHOLE)
+        } else {
+            Ok(())
         }
-    });
+    })?;
     check_counts(
         file,
         records.count().max(records.empty().len()),

@@ -3,7 +3,7 @@
 //! Rule: a record is read as RFC 4180 says, unless that leaves its quotes or its number of cells wrong. Only then is it
 //! repaired, so that a stray quote does not swallow the rows up to the next one.
 
-use std::{borrow::Cow, io, ops::Range};
+use std::{borrow::Cow, convert::Infallible, io, ops::Range};
 
 use memchr::{memchr, memchr_iter, memchr2_iter, memchr3};
 
@@ -59,7 +59,8 @@ impl Records {
 
     /// Splits `text`, up to `most` rows.
     pub(super) fn of(text: &str, syntax: Syntax, most: usize) -> Self {
-        Self::default().split(text, syntax, most, |_, _| {})
+        let Ok(all) = Self::default().split(text, syntax, most, |_, _| Ok::<_, Infallible>(()));
+        all
     }
 
     /// As [`Records::of`] for the start of a longer text, without the row that is cut.
@@ -79,22 +80,22 @@ impl Records {
     }
 
     /// As [`Records::of`], in reserved memory. `watch` gets the line and the bytes that are left.
-    pub(super) fn split(
+    pub(super) fn split<E>(
         self,
         text: &str,
         syntax: Syntax,
         most: usize,
-        mut watch: impl FnMut(usize, usize),
-    ) -> Self {
+        mut watch: impl FnMut(usize, usize) -> Result<(), E>,
+    ) -> Result<Self, E> {
         let mut all = self;
         let mut cursor = Cursor::new(text, syntax, 1);
         while !cursor.rest.is_empty() && !all.is_truncated {
             let line = cursor.line;
             all.read_row(&mut cursor);
-            watch(line, cursor.rest.len());
+            watch(line, cursor.rest.len())?;
             all.is_truncated |= all.rows.len() > most || all.empty.len() > MAX_SET_SAMPLES;
         }
-        Self { quotes: cursor.quotes, ..all }
+        Ok(Self { quotes: cursor.quotes, ..all })
     }
 
     /// The rows that begin in the first `length` bytes of `text`, and the bytes that they take. `line` moves on.

@@ -18,6 +18,7 @@ use super::{
     targets::TargetColumns,
 };
 use crate::{
+    cancelled::TryWatch,
     error::DataError,
     label::{
         collector::TargetForm,
@@ -28,7 +29,7 @@ use crate::{
     },
     source::{
         hints::Hints,
-        reading::{Reading, Watch},
+        reading::Reading,
         remark::{Remark, others},
     },
     summary::listed_names,
@@ -99,7 +100,7 @@ pub(super) fn tables(
     reading: &Reading,
     hints: &Hints,
     threshold: Threshold,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Tables, DataError> {
     let contents = Contents::list(path, hints)?;
     if let Some(documents) = documents::labelled(&contents, named, reading.test_only, hints)? {
@@ -119,7 +120,7 @@ pub(super) fn tables(
     let reads_tests = hints.behaviour().reads_more_table_formats || !choice.are_doubtful;
     let test_tables = if reads_tests { &choice.tests[..] } else { &[] };
     for table in test_tables {
-        match open(table, &expected, reading, threshold, &mut |_, _| {}) {
+        match open(table, &expected, reading, threshold, &mut |_, _| Ok(())) {
             Err(error) if choice.are_doubtful => {
                 remarks.push(Remark::Other(format!("not tested on {error}")))
             }
@@ -167,7 +168,7 @@ pub(super) fn tables(
     let used = Vec::from_iter(test.iter().map(|test| test.sheet.file()).chain([sheet.file()]));
     remarks.extend(contents.account(&used));
     if test.is_none() || !reading.test_only {
-        sheet.read_numbers(watch);
+        sheet.read_numbers(watch)?;
     }
     let first = LabelledRows::new(sheet, target.column, filter, target.unused, hints)?;
     let tables = Tables::new(first, test, reading, remarks);
@@ -179,7 +180,7 @@ fn open(
     expected: &Expected,
     reading: &Reading,
     threshold: Threshold,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Sheet, DataError> {
     let sheet = Sheet::read(table, expected, &reading.table, threshold, watch)?;
     sheet.require_memory(ROW_BYTES)?;
@@ -299,7 +300,7 @@ pub(super) fn main_sheet(path: &Path) -> Result<Sheet, DataError> {
             &Expected::default(),
             &[],
             Threshold::TRAINING,
-            &mut |_, _| {},
+            &mut |_, _| Ok(()),
         ),
     }
 }

@@ -136,7 +136,7 @@ impl Finder<'_> {
         let expected =
             Expected { is_question: true, ..Expected::new(None, self.inputs, &Hints::default()) };
         let read = |table: &Table| {
-            Sheet::read(table, &expected, self.inputs, Threshold::PREDICTION, &mut |_, _| {})
+            Sheet::read(table, &expected, self.inputs, Threshold::PREDICTION, &mut |_, _| Ok(()))
         };
         let table = choice.tests.first().unwrap_or(&choice.first);
         let error = match read(table) {

@@ -14,6 +14,7 @@ use super::{
     sheet::Sheet,
 };
 use crate::{
+    cancelled::Cancelled,
     column::{Column, Distribution, dates::DatePart, json},
     error::DataError,
     limits::{self, MAX_PIXELS, threads},
@@ -58,7 +59,7 @@ pub(super) fn fit(
     texts: &[String],
     rows: &[usize],
     hints: &Hints,
-    watch: &mut dyn FnMut(usize),
+    watch: &mut dyn FnMut(usize) -> Result<(), Cancelled>,
 ) -> Result<(Vec<Column>, Unused), DataError> {
     let sheet = &table.sheet;
     let label = table.column;
@@ -114,7 +115,7 @@ fn each_column<T: Send + Sync>(
     label: usize,
     unused: &Unused,
     fit: impl Fn(usize) -> Fitted<T> + Sync,
-    watch: &mut dyn FnMut(usize),
+    watch: &mut dyn FnMut(usize) -> Result<(), Cancelled>,
 ) -> Result<(Vec<T>, Unused), DataError> {
     let mut inputs = Vec::new();
     let mut left = Unused::new();
@@ -125,7 +126,7 @@ fn each_column<T: Send + Sync>(
         None if sheet.cells(column).all(str::is_empty) => Err(EMPTY),
         None => fit(column),
     };
-    let all = threads::map(columns, columns * sheet.rows(), of_column, watch);
+    let all = threads::try_map(columns, columns * sheet.rows(), of_column, watch)?;
     for (column, fitted) in all.into_iter().enumerate() {
         match fitted {
             // A trailing separator does not start a column.

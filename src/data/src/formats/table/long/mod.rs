@@ -19,6 +19,7 @@ use super::{
     targets::{Classes, Learnt, Refusal},
 };
 use crate::{
+    cancelled::TryWatch,
     column::Column,
     error::{DataError, unreadable},
     label::{Label, MAX_CLASSES, collector::Collector, names::class_remarks},
@@ -26,7 +27,6 @@ use crate::{
     set::Split,
     source::{
         hints::Hints,
-        reading::Watch,
         remark::{Remark, others},
     },
     split::{
@@ -58,7 +58,7 @@ pub(super) fn encode(
     job: Job<'_>,
     workspace: &Workspace,
     remarks: &mut Vec<Remark>,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Encoded, Refusal> {
     let Job { tables, reading, hints, .. } = job;
     let file = tables.first.sheet.file();
@@ -136,7 +136,7 @@ fn scan_all(
     job: Job<'_>,
     scan: &mut Scan<'_>,
     remarks: &mut Vec<Remark>,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<(Learnt, usize), Refusal> {
     let Job { tables, hints, .. } = job;
     scan.collector = job.collector()?;
@@ -196,7 +196,7 @@ fn fit(
             "the ranges and the most frequent categories come from {count} of the rows"
         )));
     }
-    Ok(job.inputs(&train, &test, remarks, &mut |_, _| {})?)
+    Ok(job.inputs(&train, &test, remarks, &mut |_, _| Ok(()))?)
 }
 
 /// Different cells in a label column, and their bytes. A class may have several spellings.
@@ -307,7 +307,7 @@ impl<'a> Scan<'a> {
         subject: Option<usize>,
         compared_texts: &[String],
         remarks: &mut Vec<Remark>,
-        watch: &mut Watch<'_>,
+        watch: &mut TryWatch<'_>,
     ) -> Result<Sheet, Refusal> {
         let encoder = Encoder::new(sheet, self.inputs, self.hints)?;
         let width = self.inputs.len();
@@ -345,7 +345,8 @@ impl<'a> Scan<'a> {
                     }
                 }
             }
-            watch(NUMBERS_READ + (WHOLE - NUMBERS_READ) * self.count() / (self.total + 1), WHOLE);
+            let done = NUMBERS_READ + (WHOLE - NUMBERS_READ) * self.count() / (self.total + 1);
+            watch(done, WHOLE).map_err(DataError::from)?;
             Ok::<_, Refusal>(())
         })?;
 

@@ -16,9 +16,9 @@ fn read(path: &Path, reading: &Reading, threshold: Threshold) -> Data {
 
 fn read_for(task: Option<Task>, path: &Path, reading: &Reading, threshold: Threshold) -> Data {
     let hints = Hints { task, is_detailed: true, ..Hints::default() };
-    let tables = tables(path, None, reading, &hints, threshold, &mut |_, _| {}).unwrap();
+    let tables = tables(path, None, reading, &hints, threshold, &mut |_, _| Ok(())).unwrap();
     assert_eq!(tables.first.sheet.is_sample(), threshold.rows == TINY.rows);
-    into_set(&tables, reading, &hints, &Workspace::default(), &mut |_, _| {}).unwrap()
+    into_set(&tables, reading, &hints, &Workspace::default(), &mut |_, _| Ok(())).unwrap()
 }
 
 fn untidy(rows: std::ops::Range<usize>) -> String {

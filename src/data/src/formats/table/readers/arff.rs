@@ -4,6 +4,7 @@ use std::{borrow::Cow, path::Path};
 
 use super::grid::{Size, check_size};
 use crate::{
+    cancelled::TryWatch,
     error::DataError,
     formats::table::dialect::{
         Records,
@@ -12,7 +13,6 @@ use crate::{
         },
     },
     limits::MAX_PIXELS,
-    source::reading::Watch,
     text::shown,
 };
 
@@ -26,7 +26,7 @@ pub(super) fn parse(
     file: &Path,
     text: &str,
     expected: &Expected,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Parsed, DataError> {
     let end = if text.contains('\n') { '\n' } else { '\r' };
     let lines = (1..).zip(text.split(end).map(str::trim));
@@ -52,7 +52,7 @@ pub(super) fn parse(
             watch(
                 (line.as_ptr().addr() - text.as_ptr().addr()) / text.len().div_ceil(SPLIT),
                 WHOLE,
-            );
+            )?;
         }
     }
 

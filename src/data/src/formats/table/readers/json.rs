@@ -17,6 +17,7 @@ use serde_json::value::RawValue;
 
 use super::grid::Grid;
 use crate::{
+    cancelled::TryWatch,
     error::{DataError, start_of},
     formats::table::dialect::parsed::{
         Expected, MAX_ROWS, Parsed, REPORTED_ROWS, SPLIT, WHOLE, refused, refused_at,
@@ -27,7 +28,6 @@ use crate::{
         vocabulary::{label_rank, may_name_label},
     },
     limits::MAX_PIXELS,
-    source::reading::Watch,
     summary::{counted, listed_names},
     text::shown,
 };
@@ -53,7 +53,7 @@ pub(super) fn parse(
     file: &Path,
     text: &str,
     expected: &Expected,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Parsed, DataError> {
     let text = &*without_non_numbers(text);
     let mut table = Objects::new(file, text.len(), expected);
@@ -88,7 +88,7 @@ pub(super) fn parse(
                 &serde_json::from_str::<Parts<'_>>(row).map_err(|error| invalid(file, &error))?.0,
             )?;
             if table.rows.is_multiple_of(REPORTED_ROWS) {
-                watch(at / text.len().div_ceil(SPLIT), WHOLE);
+                watch(at / text.len().div_ceil(SPLIT), WHOLE)?;
             }
         }
     }

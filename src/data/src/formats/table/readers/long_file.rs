@@ -15,6 +15,7 @@ use super::{
     table_file::{Joiner, Table, TableFile},
 };
 use crate::{
+    cancelled::TryWatch,
     contents::names::is_arff,
     error::{DataError, unreadable},
     file_type,
@@ -28,7 +29,7 @@ use crate::{
         },
     },
     limits::{MAX_SET_SAMPLES, memory},
-    source::{hints::Hints, reading::Watch},
+    source::hints::Hints,
     split::division::seen::position_of,
 };
 
@@ -172,7 +173,7 @@ impl LongFile {
         table: &Table,
         expected: &Expected,
         threshold: Threshold,
-        watch: &mut Watch<'_>,
+        watch: &mut TryWatch<'_>,
     ) -> Result<Option<(Self, Parsed)>, DataError> {
         let lengths: Option<Vec<_>> =
             table.shards().iter().map(Length::from_file).collect::<Result<_, _>>()?;
@@ -234,7 +235,7 @@ impl LongFile {
             empty_records += records.empty().len();
             left_out.add(samples);
             last = Some(block);
-            watch(SPLIT.min(rows / length.lines.div_ceil(SPLIT).max(1)), WHOLE);
+            watch(SPLIT.min(rows / length.lines.div_ceil(SPLIT).max(1)), WHOLE)?;
             if rows > max_rows { Err(too_many_rows(path)) } else { Ok(()) }
         })?;
 

@@ -19,11 +19,11 @@ use super::dialect::{
     parsed::{Expected, Parsed, check_counts},
 };
 use crate::{
+    cancelled::TryWatch,
     contents::names::is_arff,
     error::{DataError, unreadable},
     formats::parquet::is_parquet,
     limits::memory,
-    source::reading::Watch,
 };
 use table_file::Joiner;
 use table_file::{Content, Table};
@@ -36,7 +36,7 @@ const TEXT_GROWTH: u64 = 3;
 pub(super) fn parse_table(
     table: &Table,
     expected: &Expected,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Parsed, DataError> {
     let first = table.first();
     let mut all = parse(first.path(), first.content()?, expected, watch)?;
@@ -45,7 +45,7 @@ pub(super) fn parse_table(
         joiner.begin_shard();
         joiner.append(
             &mut all,
-            parse(file.path(), file.content()?, expected, &mut |_, _| {})?,
+            parse(file.path(), file.content()?, expected, &mut |_, _| Ok(()))?,
             file.path(),
         )?;
     }
@@ -56,7 +56,7 @@ pub(super) fn parse(
     file: &Path,
     content: Content,
     expected: &Expected,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Parsed, DataError> {
     let bytes = match content {
         Content::Workbook(bytes) => {

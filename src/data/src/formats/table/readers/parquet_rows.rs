@@ -4,6 +4,7 @@ use std::{iter::empty, mem::take, path::Path, sync::mpsc, thread};
 
 use super::grid::{Size, check_size};
 use crate::{
+    cancelled::TryWatch,
     error::{DataError, unreadable},
     formats::{
         parquet::{ParquetFile, refusal},
@@ -13,7 +14,6 @@ use crate::{
         },
     },
     limits::memory,
-    source::reading::Watch,
     summary::{counted, listed_names},
 };
 
@@ -36,7 +36,7 @@ fn size_of(records: &Records) -> Size {
 pub(super) fn parse(
     file: &Path,
     bytes: Vec<u8>,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Parsed, DataError> {
     let parquet = ParquetFile::from_bytes(bytes).map_err(refusal(file))?;
     check_counts(file, parquet.rows(), parquet.rows().saturating_mul(parquet.names().len()))?;
@@ -47,7 +47,7 @@ pub(super) fn parse(
             checked = size.bytes();
             check_size(file, usize::MAX, size)?;
             memory::require(size.bytes()).map_err(unreadable(file))?;
-            watch(SPLIT * size.rows / parquet.rows().max(1), WHOLE);
+            watch(SPLIT * size.rows / parquet.rows().max(1), WHOLE)?;
         }
         Ok::<_, DataError>(())
     })?;

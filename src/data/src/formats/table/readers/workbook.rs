@@ -17,6 +17,7 @@ use super::{
     table_file::damaged,
 };
 use crate::{
+    cancelled::TryWatch,
     error::{DataError, start_of, unreadable},
     formats::table::dialect::{
         self,
@@ -26,7 +27,6 @@ use crate::{
         },
     },
     limits,
-    source::reading::Watch,
     split::{TEST_NAMES, TRAIN_NAMES},
     summary::listed_names,
     text::{position, shown},
@@ -66,7 +66,7 @@ pub(super) fn parse(
     file: &Path,
     bytes: &[u8],
     expected: &Expected,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Parsed, DataError> {
     let extras = check_parts(file, bytes)?;
     let interprets = expected.behaviour.interprets_workbooks;
@@ -215,7 +215,7 @@ fn cells<'a>(
     workbook: &mut Workbook<'_>,
     name: &str,
     reads_percentages: bool,
-    watch: &mut Watch<'_>,
+    watch: &mut TryWatch<'_>,
 ) -> Result<Grid<'a>, DataError> {
     let mut reader =
         workbook.worksheet_cells_reader(name).map_err(|error| invalid(file, &error))?;
@@ -240,7 +240,7 @@ fn cells<'a>(
         if grid.line() != Some(line) {
             grid.begin_row(line)?;
             if line.is_multiple_of(REPORTED_ROWS) {
-                watch(SPLIT * line / rows.max(line), WHOLE);
+                watch(SPLIT * line / rows.max(line), WHOLE)?;
             }
         }
         grid.push(column as usize, &text, matches!(value, DataRef::Float(_)))?;

@@ -100,7 +100,7 @@ fn what_a_standard_writer_produces_is_read_cell_for_cell() {
                 &Expected::default(),
                 &[],
                 threshold,
-                &mut |_, _| {},
+                &mut |_, _| Ok(()),
             )
             .unwrap();
             let mut read = vec![sheet.names().to_vec()];

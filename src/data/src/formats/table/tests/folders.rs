@@ -189,11 +189,11 @@ fn shards_and_folders_name_the_splits_of_tables() {
             &reading,
             &hints,
             Threshold { rows: 50, bytes: u64::MAX, block_bytes: 300 },
-            &mut |_, _| {},
+            &mut |_, _| Ok(()),
         )
         .unwrap();
         let data =
-            into_set(&long, &reading, &hints, &Workspace::default(), &mut |_, _| {}).unwrap();
+            into_set(&long, &reading, &hints, &Workspace::default(), &mut |_, _| Ok(())).unwrap();
         assert!(
             long.first.sheet.is_sample() && data.shape().train == 180 && data.names() == TOPICS
         );
@@ -230,11 +230,17 @@ fn parquet_gives_the_set_of_the_equal_csv_and_its_photos() {
                 &Reading::default(),
                 &hints,
                 threshold,
-                &mut |_, _| {},
+                &mut |_, _| Ok(()),
             )
             .unwrap();
-            into_set(&tables, &Reading::default(), &hints, &Workspace::default(), &mut |_, _| {})
-                .unwrap()
+            into_set(
+                &tables,
+                &Reading::default(),
+                &hints,
+                &Workspace::default(),
+                &mut |_, _| Ok(()),
+            )
+            .unwrap()
         });
         assert_eq!(parquet.id(), csv.id());
     }

@@ -30,7 +30,7 @@ pub(super) fn open_bytes(bytes: &[u8], label: Option<&str>) -> Result<Data, Data
         &Reading { test_share: Some(0.34), ..Reading::default() },
         &Hints::default(),
         &Workspace::default(),
-        &mut |_, _| {},
+        &mut |_, _| Ok(()),
     )
 }
 
@@ -166,7 +166,7 @@ fn test_csv_is_scaled_like_train_csv() {
             &Reading::default(),
             &Hints::default(),
             &Workspace::default(),
-            &mut |_, _| {},
+            &mut |_, _| Ok(()),
         )
     };
     let data = open().unwrap();
@@ -204,7 +204,7 @@ fn the_flag_names_the_groups_of_rows() {
             &Reading::default(),
             &hints,
             &Workspace::default(),
-            &mut |_, _| {},
+            &mut |_, _| Ok(()),
         )
     };
     assert!(read(None).unwrap().found().unwrap().contains("(--group-by patient keeps"));

@@ -10,8 +10,8 @@ use crate::{
 fn read(path: &Path, threshold: Threshold) -> Data {
     let hints = Hints { is_detailed: true, text: TextColumns::Detected, ..Hints::default() };
     let reading = Reading { test_share: Some(0.3), ..Reading::default() };
-    let tables = tables(path, None, &reading, &hints, threshold, &mut |_, _| {}).unwrap();
-    into_set(&tables, &reading, &hints, &Workspace::default(), &mut |_, _| {}).unwrap()
+    let tables = tables(path, None, &reading, &hints, threshold, &mut |_, _| Ok(())).unwrap();
+    into_set(&tables, &reading, &hints, &Workspace::default(), &mut |_, _| Ok(())).unwrap()
 }
 
 fn read_table(table: &str, threshold: Threshold) -> Data {
