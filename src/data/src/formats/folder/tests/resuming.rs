@@ -2,7 +2,12 @@
 
 use std::{fs, sync::Arc};
 
-use crate::{Data, Frame, Hints, Reading, Source, Tones, Workspace, photo, png_file};
+use super::{put, tar};
+use crate::{
+    Cancelled, Data, Frame, Hints, Reading, Source, Tones, Workspace,
+    fixtures::{cancel_source, gzip, zip},
+    photo, png_file,
+};
 
 fn file(number: usize, side: usize) -> Vec<u8> {
     let pixels =
@@ -67,4 +72,36 @@ fn a_file_is_read_once_unless_it_changes() {
         expected.sort();
         assert!(photos(&changed, frame) == expected);
     }
+}
+
+#[test]
+fn a_cancelled_reading_can_be_resumed() {
+    // More files than the pilot takes.
+    let files = Vec::from_iter((0..70).map(|number| {
+        (format!("{}/{number:02}.png", ["cat", "dog"][number % 2]), file(number, 20))
+    }));
+    let folder = tempfile::tempdir().unwrap();
+    let set = folder.path().join("set");
+    for (name, bytes) in &files {
+        put(&set, name, bytes);
+    }
+    let entries = Vec::from_iter(files.iter().map(|(name, bytes)| (&name[..], &bytes[..])));
+    put(folder.path(), "set.zip", &zip(&entries));
+    put(folder.path(), "set.tar.gz", &gzip(&tar(&set, "")));
+
+    for name in ["set", "set.zip", "set.tar.gz"] {
+        let source = Source::Folder { path: folder.path().join(name) };
+        assert_eq!(cancel_source(&source).len(), files.len());
+
+        let workspace = Workspace::temporary(&std::env::temp_dir(), 1);
+        let watch = &mut |done, _| if done < 10 { Ok(()) } else { Err(Cancelled) };
+        source.read_in(&workspace, &Reading::default(), &Hints::default(), watch).unwrap_err();
+        assert!(workspace.preview_count() >= 10);
+    }
+}
+
+#[test]
+fn a_reading_of_embedded_photos_can_be_cancelled() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/data/parquet/photos").into();
+    cancel_source(&Source::Folder { path });
 }

@@ -4,7 +4,7 @@ use std::{fs, io::Write as _, path::Path};
 
 use crate::{
     Data, Hints, Reading, Task, Workspace,
-    fixtures::target_rows,
+    fixtures::{cancel_at_each_call, target_rows},
     formats::table::{Threshold, into_set, tables},
 };
 
@@ -121,5 +121,26 @@ fn blocks_give_the_targets_of_a_table_in_memory() {
             });
             assert!(long == whole && long.0 == task, "{header}");
         }
+    }
+}
+
+#[test]
+fn a_reading_in_blocks_can_be_cancelled() {
+    let folder = tempfile::tempdir().unwrap();
+    let rows = String::from_iter((0..120).map(|at| format!("{at}.5,{}\n", ["oak", "elm"][at % 2])));
+    for name in ["train.csv", "test.csv"] {
+        fs::write(folder.path().join(name), format!("x,kind\n{rows}")).unwrap();
+    }
+    let parquet = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/data/parquet/plants.parquet");
+    let threshold = Threshold { rows: 20, block_bytes: 300, ..TINY };
+    let reading = Reading::default();
+    let hints = Hints { is_detailed: true, ..Hints::default() };
+    for path in [folder.path(), Path::new(parquet)] {
+        let calls = cancel_at_each_call(|workspace, watch| {
+            let tables = tables(path, None, &reading, &hints, threshold, watch)?;
+            assert!(tables.first.sheet.is_sample());
+            Ok(into_set(&tables, &reading, &hints, workspace, watch)?)
+        });
+        assert!(calls.len() > 2);
     }
 }

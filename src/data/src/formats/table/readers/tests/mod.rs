@@ -6,8 +6,11 @@ use std::fs;
 
 use crate::{
     Data, DataError, Hints, Reading, Rules, Source,
-    fixtures::{corrupted, gzip, zip},
-    formats::table::tests::Asked,
+    fixtures::{cancel_source, corrupted, gzip, zip},
+    formats::table::{
+        dialect::parsed::{REPORTED_ROWS, SPLIT},
+        tests::Asked,
+    },
 };
 
 /// A header, and a line for each of 60 plants: length, colour and kind. The first has no colour.
@@ -308,4 +311,32 @@ fn progress_is_reported() {
     let mut steps = Vec::new();
     source.read(&Reading::default(), &mut |done, of| steps.push((done, of))).unwrap();
     assert!(steps.len() > 1 && steps.is_sorted(), "{steps:?}");
+}
+
+fn cancel(bytes: &[u8]) -> Vec<usize> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(file.path(), bytes).unwrap();
+    cancel_source(&Source::Csv { path: file.path().to_owned(), label: None })
+}
+
+#[test]
+fn a_reading_can_be_cancelled_in_every_format() {
+    let rows = (0..REPORTED_ROWS + 100).map(|at| (at, ["oak", "elm"][at % 2]));
+    let lines = String::from_iter(rows.clone().map(|(at, kind)| format!("{at}.5,{kind}\n")));
+    let json =
+        String::from_iter(rows.map(|(at, kind)| format!("{{\"x\":{at}.5,\"kind\":\"{kind}\"}}\n")));
+    let csv = format!("x,kind\n{lines}");
+    let arff =
+        format!("@relation a\n@attribute x real\n@attribute kind {{oak,elm}}\n@data\n{lines}");
+    let book = workbook(&[("Plants", &sheet(&csv))]);
+    for bytes in [csv.as_bytes(), json.as_bytes(), arff.as_bytes(), &book] {
+        // The first call comes from the reader of the format.
+        assert!(cancel(bytes)[0] <= SPLIT);
+    }
+}
+
+#[test]
+fn a_reading_can_be_cancelled_when_it_turns_to_regression() {
+    let rows = String::from_iter((0..200).map(|at| format!("{},{}.25\n", at % 61, at * 37 % 997)));
+    cancel(format!("x,target\n{rows}").as_bytes());
 }
