@@ -43,6 +43,7 @@ mod lan {
 }
 
 mod library {
+    mod cancelling;
     mod examples;
     mod federated;
     pub(crate) mod jobs;

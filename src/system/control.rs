@@ -3,7 +3,7 @@
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -30,6 +30,8 @@ pub struct JobControl(Arc<Flags>);
 struct Flags {
     is_paused: AtomicBool,
     is_cancelled: AtomicBool,
+    /// The checks until the one that cancels; 0 if none does.
+    checks_left: AtomicU64,
     parent: Option<JobControl>,
 }
 
@@ -64,6 +66,21 @@ impl JobControl {
         self.0.is_cancelled.store(true, Relaxed);
     }
 
+    /// For tests: cancels when the jobs check their control for the `number`th time from now.
+    #[doc(hidden)]
+    pub fn cancel_at_check(&self, number: u64) {
+        self.0.checks_left.store(number, Relaxed);
+    }
+
+    fn count_check(&self) {
+        if self.0.checks_left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)) == Ok(1) {
+            self.cancel();
+        }
+        if let Some(parent) = &self.0.parent {
+            parent.count_check();
+        }
+    }
+
     /// Whether it is paused.
     #[must_use]
     pub fn is_paused(&self) -> bool {
@@ -78,6 +95,7 @@ impl JobControl {
 
     /// Blocks during a pause. Returns false if the work is cancelled.
     pub(crate) fn wait_to_continue(&self) -> bool {
+        self.count_check();
         while self.is_paused() && !self.is_cancelled() {
             std::thread::sleep(CONTROL_POLL);
         }

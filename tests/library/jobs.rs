@@ -1,6 +1,6 @@
 //! A program's job gives the command's model, alone and with a helper.
 
-use std::{env, path::Path, process::Command, sync::Barrier, thread, time::Duration};
+use std::{env, fs, path::Path, process::Command, sync::Barrier, thread, time::Duration};
 
 use ffp2p::{
     Event, Job, JobControl, JobError, Lan, Spec,
@@ -43,16 +43,21 @@ fn model_of_command(folder: &Path) -> String {
     done["model"].as_str().unwrap().to_owned()
 }
 
+/// The threads of all pools in this process, as far as the system lists them. A pool of one thread starts none.
+fn pool_threads() -> usize {
+    let tasks = fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
+    let names = tasks.filter_map(|task| fs::read_to_string(task.path().join("comm")).ok());
+    names.filter(|name| name.starts_with("train-")).count()
+}
+
 #[test]
 fn a_job_gives_the_model_of_the_command_and_keeps_its_threads_to_itself() {
     in_own_home(|folder| {
         let cores = Pool::default_threads(1);
-        let mut threads = None;
-        let model = pets().threads(1).train(|_: &Event| {
-            threads.get_or_insert(Pool::default_threads(1));
-        });
+        let mut extra_threads = 0;
+        let model = pets().threads(1).train(|_: &Event| extra_threads += pool_threads());
         assert_eq!(model.unwrap().hash().to_string(), model_of_command(folder));
-        assert_eq!((threads, Pool::default_threads(1)), (Some(1), cores));
+        assert_eq!((extra_threads, Pool::default_threads(1)), (0, cores));
 
         let hurried = Job::new("digits:500+50").within(Duration::ZERO).train(|_: &Event| ());
         assert!(matches!(hurried, Err(JobError::Start(JoinError::Spec(SpecArgsError::Budget(_))))));
@@ -245,7 +250,7 @@ fn a_helper_reaches_a_job_during_its_features_on_a_runtime_of_one_thread() {
 fn the_defaults_of_0_6_give_the_data_set_of_that_version() {
     in_own_home(|_| {
         let rows = (0..60).map(|at| format!("{}.50,{},{}\n", at * 17 % 41, at % 2 + 7, at % 2));
-        std::fs::write("rows.csv", format!("x,copy,label\n{}", String::from_iter(rows))).unwrap();
+        fs::write("rows.csv", format!("x,copy,label\n{}", String::from_iter(rows))).unwrap();
         let id = |settings| {
             Job::new("rows.csv").settings(settings).train(|_: &Event| ()).unwrap().spec.data
         };
