@@ -1,4 +1,4 @@
-//! When images get features without `--features`, and which. The borders are measured in docs/reference/RESULTS.md, "Photos".
+//! When images get features without `--features`, and which.
 //!
 //! Rule: images get features unless there is a cause for pixels, so that the user can be told the cause.
 

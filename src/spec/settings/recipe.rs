@@ -36,7 +36,7 @@ const LEAST_IMAGE_BATCH: usize = 16;
 struct Effort {
     /// Filters of the first two convolutions.
     filters: usize,
-    /// Whether two convolutions share a head (docs/reference/RESULTS.md, "Pairs").
+    /// Whether two convolutions share a head.
     pairs: bool,
     /// Target number of samples over all epochs.
     samples: u64,
@@ -45,7 +45,7 @@ struct Effort {
 /// The effort of federated runs; version 0.1.0 always used it.
 const FULL: Effort = Effort { filters: 64, pairs: false, samples: 100_000 };
 
-/// Fewer images are learnt as well with half the filters (docs/reference/RESULTS.md, "Few photos").
+/// Fewer images are learnt as well with half the filters.
 const MANY_IMAGES: u32 = 1000;
 
 /// About 40 epochs, and more for a handful of images, whose epochs have hardly any steps.

@@ -1,7 +1,7 @@
 //! The table of settings.
 //!
 //! Each row gives a method of the builder, a flag, a TOML key, the way back from a spec to flags, and a
-//! line of `docs/reference/SETTINGS.md`. To update that page, run
+//! line of `docs/generated/FLAGS.md`. To update that page, run
 //! `FFP2P_REWRITE=1 cargo test --workspace --lib settings_page`.
 //!
 //! ```text
