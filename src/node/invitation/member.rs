@@ -35,7 +35,7 @@ use crate::{
         joining::{
             backbone::{Supply, with_backbone},
             discovery::FoundRun,
-            loading::load_run,
+            loading::{LoadOptions, load_run},
             network::{defaults::as_visitor, endpoint::start_node},
             search::{await_run, discover_runs},
         },
@@ -464,9 +464,16 @@ impl Member {
             data: own.map(|photos| photos.source().to_string()),
             ..RunConfig::default()
         };
-        let run =
-            load_run(&self.env, found, None, &given, &mut visitor, self.may_download, None, sink)
-                .await?;
+        let run = load_run(
+            &self.env,
+            found,
+            &given,
+            &mut visitor,
+            self.may_download,
+            LoadOptions::default(),
+            sink,
+        )
+        .await?;
         let name = self.invitation.name.clone();
         let network = Config { run: visitor.run, ..network };
         Ok(Invited { run, name, network, given })

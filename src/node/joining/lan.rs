@@ -7,7 +7,7 @@ use ffp2p_net::{Config as Network, DEFAULT_PORT, Listen, Secret};
 use super::{
     discovery::{FoundRun, add_details},
     error::JoinError,
-    loading::load_run,
+    loading::{LoadOptions, load_run},
     model_fetching::IfUnfinished,
     network::{
         defaults::{as_visitor, machine_identity, usual_folder},
@@ -160,9 +160,16 @@ impl Lan {
         let found = await_run(env, &mut visitor, self.run.as_deref(), &mut sink).await?;
         let name = found.name();
         let given = RunConfig::default();
-        let run =
-            load_run(env, found, None, &given, &mut visitor, self.may_download, None, &mut sink)
-                .await?;
+        let run = load_run(
+            env,
+            found,
+            &given,
+            &mut visitor,
+            self.may_download,
+            LoadOptions::default(),
+            &mut sink,
+        )
+        .await?;
         let network = Network { run: visitor.run, ..self.network.clone() };
         self.node(env, run, name, None, network, sink).await
     }

@@ -32,16 +32,23 @@ use crate::{
     },
 };
 
-/// Loads or fetches the data set and the starting model of an existing run. With a place for their `arrival`, the photos
-/// of a tuning may still be on their way afterwards.
+/// What only `join` adds to the loading of a run.
+#[derive(Default)]
+pub(crate) struct LoadOptions<'a> {
+    /// The run as this disk has it, if it is resumed from there.
+    pub(crate) kept: Option<KeptRun>,
+    /// With this place for their download, the photos of a tuning may still be on their way afterwards.
+    pub(crate) arrival: Option<&'a mut Option<Arc<Arrival>>>,
+}
+
+/// Loads or fetches the data set and the starting model of an existing run.
 pub(crate) async fn load_run(
     env: &Env,
     found: FoundRun,
-    kept: Option<KeptRun>,
     given: &RunConfig,
     network: &mut ffp2p_net::Config,
     may_download: fn(&str) -> bool,
-    arrival: Option<&mut Option<Arc<Arrival>>>,
+    LoadOptions { kept, arrival }: LoadOptions<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<Run, JoinError> {
     if found.is_full() {

@@ -23,7 +23,7 @@ use crate::{
         },
         joining::{
             discovery::FoundRun,
-            loading::{load_for_model, load_run},
+            loading::{LoadOptions, load_for_model, load_run},
             unfinished_runs::as_found,
         },
         lifecycle::{lookout::Lookout, offers::Offer},
@@ -193,11 +193,10 @@ async fn load_existing(
         false => load_run(
             Env::process(),
             found,
-            kept,
             given,
             network,
             may_download,
-            Some(&mut arrival),
+            LoadOptions { kept, arrival: Some(&mut arrival) },
             sink,
         )
         .await?
