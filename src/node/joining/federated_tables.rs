@@ -45,8 +45,13 @@ pub(crate) async fn find_federated_run(
     }
     let mut runs = discover_runs(env, network).await?.runs;
     runs.sort_by_key(|run| (run.id != own.spec.run_id(), run.id));
-    Ok(runs.into_iter().find_map(|found| {
-        let run = adopt_statistics(env, found.spec.as_ref().ok()?, own, given)?;
-        Some((found, run))
-    }))
+    for found in runs {
+        let Ok(spec) = &found.spec else { continue };
+        if let Some(run) = adopt_statistics(env, spec, own, given) {
+            return Ok(Some((found, run)));
+        }
+        // A cancelled reading must not pass for a table that does not fit.
+        env.check()?;
+    }
+    Ok(None)
 }

@@ -178,23 +178,31 @@ fn own_data(
     let shares = kept.as_ref().map_or_else(|| found.test_shares(), kept_test_shares);
     let mut read = |own: &str| {
         let source: Source = own.parse()?;
-        let mut with = |test_share| {
+        let mut read_with = |test_share| {
             let reading = Reading { test_share, ..given.reading.clone() };
             with_backbone(env, Supply::on(network, may_download), sink, |sink| {
                 pipeline::read_for(env, spec, &source, reading.clone(), sink)
             })
         };
-        let first = with(given.reading.test_share);
-        let matches = |data: &Data| data.has_id(&spec.data);
+        let first = read_with(given.reading.test_share);
         if given.reading.test_share.is_some()
             || spec.data.starts_with(PRIVATE)
-            || first.as_ref().is_ok_and(matches)
+            || first.as_ref().map_or_else(JoinError::is_cancelled, |data| data.has_id(&spec.data))
         {
             return first;
         }
+
         // The spec does not have --test-share, although its data depend on it.
-        shares.iter().find_map(|share| with(Some(*share)).ok().filter(matches)).map_or(first, Ok)
+        for &share in &shares {
+            match read_with(Some(share)) {
+                Ok(data) if data.has_id(&spec.data) => return Ok(data),
+                Err(error) if error.is_cancelled() => return Err(error),
+                _ => {}
+            }
+        }
+        first
     };
+
     if let Some(own) = &given.data {
         return read(own).map(Some);
     }

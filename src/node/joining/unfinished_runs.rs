@@ -88,19 +88,21 @@ pub(crate) fn kept_data(
     run: &KeptRun,
     read: impl FnOnce(&str) -> Result<Data, JoinError>,
 ) -> Result<Data, JoinError> {
-    let Spec { data: id, .. } = &run.spec;
-    let matches = |data: &Data| data.has_id(id) || id.starts_with(PRIVATE);
+    let data_id = &run.spec.data;
     let source = run.data();
-    let found = source.as_deref().and_then(|source| read(source).ok()).filter(matches);
-    found.ok_or_else(|| {
-        let source = source.map_or_else(String::new, |source| format!(", which was {source}"));
-        let kind = kind_of(id);
-let id =  run.id().short();
-        let kind = if kind == "private" { "folder" } else { kind };
-        JoinError::Input(format!(
-            "run {id} is kept here, but not its data set{source}: name that with --run {id} --data {kind}:PATH"
-        ))
-    })
+    match source.as_deref().map(read) {
+        Some(Ok(data)) if data.has_id(data_id) || data_id.starts_with(PRIVATE) => return Ok(data),
+        Some(Err(error)) if error.is_cancelled() => return Err(error),
+        _ => {}
+    }
+
+    let id = run.id().short();
+    let source = source.map_or_else(String::new, |source| format!(", which was {source}"));
+    let kind = kind_of(data_id);
+    let kind = if kind == "private" { "folder" } else { kind };
+    Err(JoinError::Input(format!(
+        "run {id} is kept here, but not its data set{source}: name that with --run {id} --data {kind}:PATH"
+    )))
 }
 
 #[cfg(test)]
