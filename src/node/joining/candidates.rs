@@ -28,9 +28,9 @@ const MAX_LISTED: usize = 12;
 /// A run, with every place in which it is known.
 #[derive(Clone, Debug)]
 pub(crate) struct Candidate {
-    /// `None` while its data are being read.
+    /// The run's id, or `None` while its data are being read.
     pub(crate) run: Option<Hash>,
-    /// `None` unless it has been announced.
+    /// `None` unless the run has been announced.
     pub(crate) network_id: Option<Hash>,
     pub(crate) name: Option<String>,
     pub(crate) facts: Facts,
@@ -41,7 +41,7 @@ pub(crate) struct Candidate {
 }
 
 impl Candidate {
-    /// Such a job leads to no model.
+    /// Whether the job only applies a model, and so leads to none.
     pub(crate) fn is_prediction(&self) -> bool {
         self.preparation.as_ref().is_some_and(Preparation::is_prediction)
     }
@@ -62,16 +62,18 @@ impl Candidate {
         self.past.as_ref().is_some_and(|past| !past.holders.is_empty())
     }
 
-    /// How far it had come, if it was stopped.
+    /// The percentage at which the run was stopped.
     pub(crate) fn stopped_at(&self) -> Option<u8> {
+        if !self.facts.requests.is_stopped() {
+            return None;
+        }
         let here = self.entry.as_ref().map(|entry| entry.percent);
         here.max(self.past.as_ref().map(|past| past.percent))
-            .filter(|_| self.facts.requests.is_stopped())
     }
 
     /// Whether the machine that asked for `earlier` has since asked for this one.
     pub(crate) fn follows(&self, earlier: &Self) -> bool {
-        earlier.is_own() && self.facts.asked > earlier.facts.asked
+        (earlier.is_own() && self.facts.asked > earlier.facts.asked)
             || earlier.facts.requests.is_superseded_by(&self.facts.requests)
     }
 
@@ -82,7 +84,7 @@ impl Candidate {
         }
     }
 
-    /// Its name, id and age. `since` is the time since it was found.
+    /// The run's name, id and age. `since` is the time since it was found.
     pub(crate) fn in_words(&self, since: Duration) -> String {
         let seconds = *self.facts.age_ms.end() as f64 / 1e3 + since.as_secs_f64();
         format!("{}, started {} ago", self.label(), duration(seconds))
@@ -133,6 +135,7 @@ impl<'a> Candidates<'a> {
             }
             this.all.push(Candidate { name: run.name(), live: Some(run.clone()), ..new });
         }
+
         for preparation in &around.preparing {
             let new = this.candidate(None, Some(preparation.id), Liveness::Working, 0..=0);
             let mut training =
@@ -157,15 +160,19 @@ impl<'a> Candidates<'a> {
         age_ms: RangeInclusive<u64>,
     ) -> Candidate {
         let requests = network_id.map(|id| self.env.requests().of(id)).unwrap_or_default();
-        let entries = || self.index.runs().filter(|entry| Some(entry.network_id) == network_id);
-        let with_role = |role| entries().find(|entry| entry.role == role);
+        let entries: Vec<_> =
+            self.index.runs().filter(|entry| Some(entry.network_id) == network_id).collect();
+        let stamp_as =
+            |role| entries.iter().find(|entry| entry.role == role).map(|entry| entry.stamp);
+
         // Only a demonstration is signed for and not recorded as asked.
         let signed = requests
             .get(&self.network.machine.id().key())
-            .filter(|own| !own.is_withdrawn && entries().next().is_none());
-        let asked = with_role(Role::Asked).map(|entry| entry.stamp).or(signed.map(|own| own.stamp));
-        let joined = with_role(Role::Joined).map(|entry| entry.stamp);
-        let entry = entries().min_by_key(|entry| entry.scope.storage == Storage::Memory).cloned();
+            .filter(|own| !own.is_withdrawn && entries.is_empty());
+        let asked = stamp_as(Role::Asked).or(signed.map(|own| own.stamp));
+        let joined = stamp_as(Role::Joined);
+        let entry =
+            entries.into_iter().min_by_key(|entry| entry.scope.storage == Storage::Memory).cloned();
         Candidate {
             run,
             network_id,
@@ -211,7 +218,9 @@ impl<'a> Candidates<'a> {
 
     /// Lets [`Self::add_recorded`] add the removed runs too.
     pub(crate) fn include_removed(&mut self) {
-        self.index.entries.iter_mut().for_each(|entry| entry.is_removed = false);
+        for entry in &mut self.index.entries {
+            entry.is_removed = false;
+        }
     }
 
     /// Adds what only the catalogue knows.
@@ -219,7 +228,7 @@ impl<'a> Candidates<'a> {
         let state = self.catalogue.state();
         for (number, entry) in self.index.runs().enumerate() {
             let is_known = self.all.iter().any(|known| known.network_id == Some(entry.network_id));
-            if is_known || entry.role != Role::Asked && entry.stores(&state).is_empty() {
+            if is_known || (entry.role != Role::Asked && entry.stores(&state).is_empty()) {
                 continue;
             }
             if number < MAX_SIGNED {
@@ -233,8 +242,9 @@ impl<'a> Candidates<'a> {
                 age..=age,
             ));
         }
+
         for pending @ Pending { stamp, name, .. } in &self.index.pending {
-            // That of its announcement.
+            // The stamp of the job's announcement.
             let asked = Some(stamp.saturating_sub(1));
             if self.all.iter().all(|known| known.facts.asked != asked) {
                 let liveness = if self.catalogue.is_running(pending) {
@@ -282,7 +292,7 @@ impl<'a> Candidates<'a> {
         self.all.retain(keep);
     }
 
-    /// Leaves those with this name or id prefix.
+    /// Keeps the runs with this name or id prefix.
     pub(crate) fn narrow(&mut self, asked: Option<&str>) {
         self.retain(|run| run.is_meant(asked));
     }
@@ -294,6 +304,7 @@ impl<'a> Candidates<'a> {
         if meant.iter().any(is_named) {
             meant.retain(is_named);
         }
+
         let needs_more_digits = meant.iter().any(|run| !is_named(run) && run.run != meant[0].run);
         match select(&Vec::from_iter(meant.iter().map(|run| &run.facts))) {
             Selection::Nothing => Ok(None),
@@ -309,13 +320,12 @@ impl<'a> Candidates<'a> {
 /// A line for each run, after a line break.
 pub(crate) fn list(mut runs: Vec<&Candidate>) -> String {
     runs.sort_by_key(|run| (!run.is_on_network(), run.facts.age_ms.start()));
-    let line = |run: &Candidate| {
-        let own = if run.is_own() { ", asked for on this machine" } else { "" };
-        format!(
-            "\n{}{own}{}",
-            run.in_words(Duration::ZERO),
-            if run.is_working() { ", unfinished" } else { "" }
-        )
-    };
-    runs.into_iter().take(MAX_LISTED).map(line).collect()
+    runs.into_iter()
+        .take(MAX_LISTED)
+        .map(|run| {
+            let own = if run.is_own() { ", asked for on this machine" } else { "" };
+            let state = if run.is_working() { ", unfinished" } else { "" };
+            format!("\n{}{own}{state}", run.in_words(Duration::ZERO))
+        })
+        .collect()
 }

@@ -27,7 +27,7 @@ use crate::{
     store::kept::{choice::run_label, summary::Summary},
 };
 
-/// For commands that can continue without a run.
+/// The search time of commands that can continue without a run.
 pub(crate) const LISTEN_TIME: Duration = Duration::from_secs(3);
 
 const MAX_DETAILED: usize = 16;
@@ -38,21 +38,21 @@ const HEARTBEAT_WAIT: Duration = Duration::from_millis(700);
 /// A run as its peers describe it.
 #[derive(Clone, Debug)]
 pub struct FoundRun {
-    /// Whether it was found with a secret.
+    /// Whether the run was found with a secret.
     pub(crate) is_locked: bool,
-    /// Its id on the network; unverified if `spec` is an error.
+    /// The run's id on the network; unverified if `spec` is an error.
     pub(crate) id: Hash,
-    /// Its spec, or why it cannot be used.
+    /// The run's spec, or why it cannot be used.
     pub(crate) spec: Result<Spec, String>,
     pub(crate) about: Option<About>,
     pub(crate) summary: Summary,
     pub(crate) ages: MemberAges,
-    /// Whether a machine that has asked for it is in it.
+    /// Whether a machine that has asked for the run is in it.
     pub(crate) is_attended: bool,
-    /// Without its seats, which are the highest `announced_seats`.
+    /// The run's members and waiting helpers, without its seats, which are the highest `announced_seats`.
     pub(crate) crowd: Crowd,
     pub(crate) announced_seats: Option<Seats>,
-    /// Known once the run has been observed.
+    /// The work before the training, known once the run has been observed.
     pub(crate) prepared: Prepared,
 }
 
@@ -90,6 +90,7 @@ impl Discovery {
     pub(crate) fn from_answers(env: &Env, mut answers: Vec<Found>, is_locked: bool) -> Self {
         let invitations = answers.iter().filter_map(Invitation::of).collect();
         let mut all = Self { invitations, ..Self::default() };
+
         answers.retain(|found| !is_invitation(found.run));
         answers.sort_by_key(|found| (found.run, found.spec.clone()));
         for same in answers.chunk_by(|one, next| (one.run, &one.spec) == (next.run, &next.spec)) {
@@ -112,6 +113,7 @@ impl Discovery {
                 all.has_visitors = true;
             }
         }
+
         all.preparing.retain(|new| {
             let mut training = all.runs.iter().filter(|run| run.is_unfinished());
             new.name.is_none()
@@ -147,10 +149,14 @@ impl FoundRun {
             .clone()
             .max_by_key(|found| found.about.as_ref().map(|about| about.progress.permille))?;
         let spec = Spec::from_canonical(&furthest.spec).map_err(|error| error.to_string());
-        let spec = spec.and_then(|spec| match description::is_id_of(furthest.run, &spec) {
-            true => Ok(spec),
-            false => Err(format!("peer {} gave a spec of another run", furthest.peer)),
+        let spec = spec.and_then(|spec| {
+            if description::is_id_of(furthest.run, &spec) {
+                Ok(spec)
+            } else {
+                Err(format!("peer {} gave a spec of another run", furthest.peer))
+            }
         });
+
         let descriptions = members.filter_map(|found| found.about.as_ref());
         let mut summary = Summary::default();
         for about in descriptions.clone() {
@@ -193,12 +199,12 @@ impl FoundRun {
         }
     }
 
-    /// For training and testing, by its peer's word.
+    /// The numbers of training and test samples, by a peer's word.
     pub(crate) fn samples(&self) -> Option<(u32, u32)> {
         self.data()?.samples
     }
 
-    /// The size of its data set, by the same.
+    /// The size of the run's data set, by a peer's word.
     pub(crate) fn data_bytes(&self) -> u64 {
         let (train, test) = self.samples().unwrap_or_default();
         let Ok(spec @ Spec { form, .. }) = &self.spec else { return 0 };
@@ -207,7 +213,7 @@ impl FoundRun {
         spec.named_settings().jpeg_bytes.unwrap_or(pixels)
     }
 
-    /// Of the whole job, once the run has been observed.
+    /// The progress of the whole job, once the run has been observed.
     pub(crate) fn percent(&self) -> Option<u64> {
         Some(self.prepared.job_percent(u64::from(self.about.as_ref()?.progress.permille) / 10))
     }
@@ -225,6 +231,7 @@ impl FoundRun {
         description::aim(&mut network, self.id);
         let spec = self.spec()?.clone();
         let mut observer = Observer::join(env, &spec, Role::Onlooker, network).await?;
+
         let mut until = LISTEN_TIME;
         while observer.elapsed() < until {
             observer.step().await?;
@@ -232,6 +239,7 @@ impl FoundRun {
                 until = until.min(observer.elapsed() + HEARTBEAT_WAIT);
             }
         }
+
         for about in observer.descriptions().values().filter(|about| about.data.is_some()) {
             self.summary.add_machine(&about.node);
         }
@@ -243,25 +251,24 @@ impl FoundRun {
         Ok(())
     }
 
-    /// The id that its stores and its model have.
+    /// The id that the run's stores and model have.
     #[must_use]
     pub fn run_id(&self) -> Hash {
         self.spec.as_ref().map_or(self.id, Spec::run_id)
     }
 
-    /// Its name, if it has one.
+    /// The run's name, if it has one.
     #[must_use]
     pub fn name(&self) -> Option<String> {
         self.summary.name.clone()
     }
 
-    /// Its settings.
+    /// The run's settings.
     ///
     /// # Errors
     /// If this version cannot use them.
     pub fn spec(&self) -> Result<&Spec, JoinError> {
-        let failed = |why: &String| JoinError::Peer(format!("run {}: {why}", self.id.short()));
-        self.spec.as_ref().map_err(failed)
+        self.spec.as_ref().map_err(|why| JoinError::Peer(format!("run {}: {why}", self.id.short())))
     }
 
     fn data(&self) -> Option<&AboutData> {
@@ -272,7 +279,7 @@ impl FoundRun {
         description::is_demonstration(self.about.as_ref())
     }
 
-    /// Whether it is still being trained.
+    /// Whether the run is still being trained.
     #[must_use]
     pub fn is_unfinished(&self) -> bool {
         self.about.as_ref().is_some_and(|about| about.progress.permille < 1000)
@@ -280,12 +287,14 @@ impl FoundRun {
 
     /// Whether the run has room, needs no private data, and can be trained here.
     pub(crate) fn takes_helpers(&self) -> bool {
-        let is_trainable =
-            |spec: &Spec| !spec.data.starts_with(PRIVATE) && spec.is_trainable_here();
-        !self.is_full() && self.spec.as_ref().is_ok_and(is_trainable)
+        !self.is_full()
+            && self
+                .spec
+                .as_ref()
+                .is_ok_and(|spec| !spec.data.starts_with(PRIVATE) && spec.is_trainable_here())
     }
 
-    /// The likely values of its `--test-share`, from its numbers of samples.
+    /// The likely values of the run's `--test-share`, from its numbers of samples.
     pub(crate) fn test_shares(&self) -> Vec<f64> {
         let Some((train, test)) = self.samples() else { return Vec::new() };
         let share = f64::from(test) / (f64::from(train) + f64::from(test));
@@ -298,13 +307,13 @@ impl FoundRun {
         usize::from(self.workers()) >= MAX_MACHINES
     }
 
-    /// The number of machines that train it.
+    /// The number of machines that train the run.
     #[must_use]
     pub fn workers(&self) -> u16 {
         self.about.as_ref().map_or(0, |about| about.progress.workers)
     }
 
-    /// Its name, if it has one, and the first digits of its id.
+    /// The run's name, if it has one, and the first digits of its id.
     pub(crate) fn label(&self) -> String {
         run_label(self.summary.name.as_deref(), self.id)
     }
@@ -320,6 +329,7 @@ impl FoundRun {
             self.data().map_or_else(|| kind_of(&spec.data).to_owned(), description::in_words);
         let mut text = format!("{}  {data}; layers {}", self.label(), &spec.network.layers);
         text += &format!("; {}", self.summary.in_words(spec));
+
         if let Some(about) = &self.about {
             let progress = about.progress;
             let peers = match progress.workers {

@@ -28,7 +28,7 @@ pub enum JoinError {
     #[error("the run at {} {}", at.join(", "), if *has_secret { OTHER_SECRET } else { NO_SECRET })]
     #[non_exhaustive]
     Locked {
-        /// Their addresses.
+        /// The addresses of the nodes.
         at: Vec<String>,
         /// Whether another secret was given.
         has_secret: bool,
@@ -49,9 +49,9 @@ pub enum JoinError {
     #[error("the pretrained network is not on this machine, and {why}; {advice}")]
     #[non_exhaustive]
     NoBackbone {
-        /// Why it was not fetched.
+        /// Why the network was not fetched.
         why: String,
-        /// How to supply it.
+        /// How to supply the network.
         advice: String,
     },
     /// The settings give no run.
@@ -86,7 +86,7 @@ pub enum JoinError {
     )]
     #[non_exhaustive]
     NoMemory {
-        /// An estimate, in bytes.
+        /// The bytes that the run is estimated to need.
         needed: u64,
         /// The bytes that are left.
         room: u64,
@@ -100,9 +100,7 @@ impl JoinError {
     pub(crate) fn locked(network: &ffp2p_net::Config, at: &[String]) -> Self {
         Self::Locked { at: at.to_vec(), has_secret: network.secret.is_some() }
     }
-}
 
-impl JoinError {
     /// Whether the job was cancelled. No fallback may accept such an error.
     pub(crate) fn is_cancelled(&self) -> bool {
         matches!(self, Self::Node(NodeError::Cancelled))

@@ -21,13 +21,15 @@ pub(crate) fn adopt_statistics(
     own: &Run,
     given: &RunConfig,
 ) -> Option<Run> {
-    let theirs = &spec.form;
-    let ours = &own.spec.form;
     let is_alike = has_private_tables(spec)
         && has_private_tables(&own.spec)
         && spec.has_classes_of(&own.spec)
-        && theirs.has_conventions_of(ours);
-    let run = is_alike.then(|| on_given_data(env, spec, own, given, &mut |_: &_| ()))??;
+        && spec.form.has_conventions_of(&own.spec.form);
+    if !is_alike {
+        return None;
+    }
+
+    let run = on_given_data(env, spec, own, given, &mut |_: &_| ())?;
     let shape = given.init.as_ref().map(|_| shape_of(&own.spec)).unwrap_or_default();
     let typed = given.settings.clone().or(shape).build(&run.data).ok()?;
     (Spec { start: own.spec.start.clone(), ..typed } == *spec).then_some(run)
@@ -43,6 +45,7 @@ pub(crate) async fn find_federated_run(
     if !has_private_tables(&own.spec) {
         return Ok(None);
     }
+
     let mut runs = discover_runs(env, network).await?.runs;
     runs.sort_by_key(|run| (run.id != own.spec.run_id(), run.id));
     for found in runs {

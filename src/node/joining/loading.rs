@@ -55,6 +55,7 @@ pub(crate) async fn load_run(
         return Err(NodeError::Full.into());
     }
     let spec = found.spec()?.clone();
+
     // Generated digits are in memory. Other sets stay on disk, unless they fit the cache.
     let is_generated = Source::of_id(&spec.data).is_some();
     let cached = if is_generated {
@@ -65,8 +66,8 @@ pub(crate) async fn load_run(
         cache_size()
     };
     check_memory(&spec, found.data_bytes().min(cached))?;
-    // A run that was found only on disk has no peers to wait for.
-    let patience = if kept.is_none() { Patience::WhileOffered } else { Patience::Short };
+
+    let patience = patience_for(kept.as_ref());
     if kept.is_none() {
         aim(network, found.id);
     }
@@ -81,25 +82,18 @@ pub(crate) async fn load_run(
             "one machine is enough for this run; this one keeps a copy, and takes over if need be",
         );
     }
-    kept.iter()
-        .flat_map(|kept| &kept.stores)
-        .for_each(|store| quick_model::restore(env, store, &spec));
+
     // Without the quick model, this machine could end without the run's result.
-    fetch_baseline(env, &spec, network, patience, sink).await?;
+    load_quick_model(env, &spec, kept.as_ref(), network, sink).await?;
     if let Some(frozen) = spec.frozen_weights() {
         if kept.is_none() {
-            fetch_weights(
-                env,
-                &run_info(&spec, network, None, None),
-                &missing_networks(env, frozen),
-                network,
-                patience,
-                sink,
-            )
-            .await;
+            let info = run_info(&spec, network, None, None);
+            let missing = missing_networks(env, frozen);
+            fetch_weights(env, &info, &missing, network, patience, sink).await;
         }
         load_backbone(env, &spec, Supply::on(network, may_download), sink)?;
     }
+
     let info = run_info(&spec, network, None, None);
     let data = match (own_data(env, &found, given, kept, network, may_download, sink)?, arrival) {
         (Some(data), _) => data,
@@ -112,6 +106,7 @@ pub(crate) async fn load_run(
         (None, _) => fetch_set(env, &spec.data, info, network, sink).await?,
     };
     check_classes(&spec, &data, &found)?;
+
     let run = Run::of(spec, data)
         .map_err(|error| JoinError::Input(format!("run {}: {error}", found.label())))?;
     with_start_model(env, run, given.init.as_deref(), network, patience, sink).await
@@ -144,24 +139,34 @@ pub(crate) async fn load_for_model(
     }
     let spec = found.spec()?.clone();
     check_memory(&spec, 0)?;
+
     aim(network, found.id);
     found.report_joining(sink);
     note(
         sink,
         "the run is complete, so this machine takes only its model, and pauses until the next run",
     );
-    kept.iter()
-        .flat_map(|kept| &kept.stores)
-        .for_each(|store| quick_model::restore(env, store, &spec));
-    fetch_baseline(
-        env,
-        &spec,
-        network,
-        if kept.is_none() { Patience::WhileOffered } else { Patience::Short },
-        sink,
-    )
-    .await?;
+    load_quick_model(env, &spec, kept, network, sink).await?;
     Ok(Inputs::ModelOnly { spec: Box::new(spec), samples: found.samples() })
+}
+
+/// A run that was found only on disk has no peers to wait for.
+fn patience_for(kept: Option<&KeptRun>) -> Patience {
+    if kept.is_none() { Patience::WhileOffered } else { Patience::Short }
+}
+
+/// Puts the quick model of a tuning into the cache, from the run's stores or from a peer.
+async fn load_quick_model(
+    env: &Env,
+    spec: &Spec,
+    kept: Option<&KeptRun>,
+    network: &ffp2p_net::Config,
+    sink: &mut dyn EventSink,
+) -> Result<(), JoinError> {
+    for store in kept.iter().flat_map(|kept| &kept.stores) {
+        quick_model::restore(env, store, spec);
+    }
+    fetch_baseline(env, spec, network, patience_for(kept), sink).await
 }
 
 /// Reads or generates a run's data set; `None` if it has to come from peers.
@@ -209,12 +214,15 @@ fn own_data(
     if let Some(kept) = kept {
         let local = local_data(env, &spec.data)?;
         // Most helpers of a tuning have only some of its photos.
-        let is_begun = || Cache::of(env).is_ok_and(|cache| cache.has_part_of(&spec.data));
-        if local.is_some() || kept.data().is_none() && is_begun() {
+        if local.is_some()
+            || (kept.data().is_none()
+                && Cache::of(env).is_ok_and(|cache| cache.has_part_of(&spec.data)))
+        {
             return Ok(local);
         }
         return kept_data(&kept, read).map(Some);
     }
+
     if spec.data.starts_with(PRIVATE) {
         let text = "in this run each machine trains on data of its own, which stay there; name yours \
                     with --data, and the run with --run";
@@ -237,9 +245,10 @@ async fn with_start_model(
     sink: &mut dyn EventSink,
 ) -> Result<Run, JoinError> {
     let blob = run.spec.start.as_ref().and_then(StartName::blob);
-    let Some(blob) = blob.filter(|_| named.is_none()) else {
+    let (Some(blob), None) = (blob, named) else {
         return Ok(with_local_start_model(env, run, named)?);
     };
+
     let info = run_info(&run.spec, network, None, None);
     let file = match fetch_model(env, info, blob, network, patience, sink).await {
         Err(SharingError::GivenUp) => Err(SharingError::NoModel(blob.hash.short())),

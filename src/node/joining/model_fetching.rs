@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ffp2p_net::BlobSource;
-use ffp2p_proto::{Checkpoint, Role, ShardId, Snapshot};
+use ffp2p_proto::{Checkpoint, Role, Snapshot};
 
 use super::{discovery::FoundRun, observer::Observer};
 use crate::{
@@ -69,6 +69,7 @@ pub(crate) async fn from_lan(
     if which == Which::Quick && has_quick {
         return Ok(Model::baseline_of(env, spec)?);
     }
+
     let mut observer = Observer::join(env, spec, Role::Observer, network).await?;
     observer.expect_quick_model(spec);
     let takes_latest = if_unfinished == IfUnfinished::TakeLatest;
@@ -87,6 +88,7 @@ pub(crate) async fn from_lan(
         // A download that has begun outlasts a gap.
         let is_fetching = observer.report_downloads(sink);
         wait |= is_fetching && is_trained;
+
         has_quick = has_quick || baseline_file(env, spec).is_some();
         if which == Which::Quick && has_quick {
             break Model::baseline_of(env, spec).map_err(JoinError::from);
@@ -100,8 +102,8 @@ pub(crate) async fn from_lan(
                 Which::Tuned => {}
                 Which::Best if !(is_trained || takes_latest) => {}
                 _ if is_coming
-                    || if_unfinished == IfUnfinished::Wait
-                        && !env.requests().is_stopped(run.id) =>
+                    || (if_unfinished == IfUnfinished::Wait
+                        && !env.requests().is_stopped(run.id)) =>
                 {
                     notes.update(sink, Some("waiting for the quick model".to_owned()));
                     continue;
@@ -115,6 +117,7 @@ pub(crate) async fn from_lan(
                 Err(error) => break Err(error),
             }
         }
+
         let is_tuning = which == Which::Best && spec.baseline().is_some() && !is_trained;
         if takes_latest && is_tuning && observer.elapsed() > ANNOUNCE_TIMEOUT {
             note(sink, "the tuning is not complete, so this is its quick model");
@@ -128,7 +131,10 @@ pub(crate) async fn from_lan(
         {
             break partial_model(env, &mut observer, spec, which, sink).await;
         }
-        if let Some(missing) = missing.filter(|_| !wait && observer.elapsed() > ANNOUNCE_TIMEOUT) {
+        if let Some(missing) = missing
+            && !wait
+            && observer.elapsed() > ANNOUNCE_TIMEOUT
+        {
             break Err(JoinError::Unfinished(missing));
         }
     };
@@ -143,7 +149,9 @@ async fn add_scores(run: &mut FoundRun, observer: &mut Observer, spec: &Spec, aw
     let is_expected = awaits_last && run.samples().is_some_and(|(_, test)| test > 0);
     loop {
         let Snapshot { scores, peers, .. } = observer.snapshot();
-        scores.iter().for_each(|score| run.summary.apply(&eval_event(spec, score)));
+        for score in &scores {
+            run.summary.apply(&eval_event(spec, score));
+        }
         let is_coming = is_expected
             && run.summary.final_score(spec).is_none()
             && peers.iter().any(|peer| peer.role == Role::Worker);
@@ -153,7 +161,7 @@ async fn add_scores(run: &mut FoundRun, observer: &mut Observer, spec: &Spec, aw
     }
 }
 
-/// Fails if the run was stopped.
+/// Says why the model has not come yet. Fails if the run was stopped.
 fn reason_to_wait(env: &Env, snapshot: &Snapshot, run: &FoundRun) -> Result<String, JoinError> {
     let roles: Vec<Role> = snapshot.peers.iter().map(|peer| peer.role).collect();
     let label = run.label();
@@ -182,15 +190,9 @@ pub(super) async fn fetch_baseline(
     let Some(baseline) = spec.baseline().filter(|baseline| !baseline.is_late) else {
         return Ok(());
     };
-    fetch_weights(
-        env,
-        &run_info(spec, network, None, None),
-        &missing_networks(env, &baseline.file),
-        network,
-        patience,
-        sink,
-    )
-    .await;
+    let info = run_info(spec, network, None, None);
+    let missing = missing_networks(env, &baseline.file);
+    fetch_weights(env, &info, &missing, network, patience, sink).await;
     Ok(Model::baseline_of(env, spec).map(drop)?)
 }
 
@@ -201,8 +203,14 @@ fn final_model(
     which: Which,
     complete: &[Checkpoint],
 ) -> Result<Model, JoinError> {
-    let get = |shard: ShardId| observer.store().get(&complete.get(usize::from(shard.0))?.blob.hash);
-    Ok(Model::assemble(env, spec, spec.network.steps, observer.snapshot().provenance, which, get)?)
+    Ok(Model::assemble(
+        env,
+        spec,
+        spec.network.steps,
+        observer.snapshot().provenance,
+        which,
+        |shard| observer.store().get(&complete.get(usize::from(shard.0))?.blob.hash),
+    )?)
 }
 
 /// The model of the latest step whose checkpoints can still be fetched.
@@ -225,6 +233,7 @@ async fn partial_model(
                 found.remove(&shard)
             })?);
         }
+
         // Wait for a newly announced step: its checkpoints will last the longest.
         let known = latest_step(observer);
         let until = observer.elapsed() + NEXT_STEP_TIMEOUT;

@@ -78,10 +78,11 @@ impl Observer {
     ) -> Result<Self, JoinError> {
         let store = Arc::new(BlobStore::default());
         let name = network.name.clone();
-        let blobs: Arc<dyn BlobSource> = Arc::clone(&store) as Arc<dyn BlobSource>;
+        let blobs = Arc::clone(&store) as Arc<dyn BlobSource>;
         let info = run_info(spec, &network, None, None);
         let run = network.run.insert(info).id;
         let (net, events) = start_node(env, network, blobs).await.map_err(NodeError::from)?;
+
         // An observer cannot audit, but a non-zero share makes it distrust unverified models.
         let config =
             Config { audit_percent: u64::from(role == Role::Observer), ..Config::default() };
@@ -101,7 +102,7 @@ impl Observer {
             requests: JoinSet::new(),
             descriptions: BTreeMap::new(),
             contributions: BTreeMap::new(),
-            set: hash_in(&spec.data).filter(|_| !spec.run_plan().is_private()),
+            set: if spec.run_plan().is_private() { None } else { hash_in(&spec.data) },
             with_data: BTreeSet::new(),
             complete: None,
         })
@@ -154,7 +155,9 @@ impl Observer {
                 let PeerAnswer { peer, about, contribution, has_data } = answer.map_err(|error| {
                     JoinError::Peer(format!("a question to a peer failed: {error}"))
                 })?;
-                self.with_data.extend(has_data.then_some(peer));
+                if has_data {
+                    self.with_data.insert(peer);
+                }
                 self.descriptions.extend(about.map(|about| (peer, about)));
                 self.contributions.extend(contribution.map(|contribution| (peer, contribution)));
                 None
@@ -162,6 +165,7 @@ impl Observer {
             Some(event) = self.downloads.next() => self.receive(event),
             () = tokio::time::sleep_until(wakeup) => Some(Input::Wakeup),
         };
+
         let now = Time(self.elapsed().as_millis() as u64);
         let outputs = input.map_or_else(Vec::new, |input| self.state.handle(input, now));
         self.execute(outputs);
@@ -196,6 +200,7 @@ impl Observer {
                 PeerAnswer { peer, about, contribution, has_data }
             });
         }
+
         match input_of(event, &self.store) {
             Ok(input) => Some(input),
             Err(event) => {
@@ -239,6 +244,7 @@ impl Observer {
         };
         let mut open: BTreeMap<Hash, _> = all.into_iter().filter_map(ask).collect();
         let mut found = BTreeMap::new();
+
         while !open.is_empty() {
             self.step_filtered(|event| {
                 if let Event::Fetched { blob, bytes } = &event
@@ -268,7 +274,7 @@ impl Observer {
         self.job_share.prepared()
     }
 
-    /// Of the whole job, at the time of `snapshot`.
+    /// The progress of the whole job, at the time of `snapshot`.
     pub(crate) fn percent_done(&self, spec: &Spec, snapshot: &Snapshot) -> u64 {
         let shards = snapshot.shards.iter().map(|shard| shard.done);
         self.prepared().job_percent(percent_of_steps(shards, spec.network.steps))
@@ -300,12 +306,12 @@ impl Observer {
         &self.descriptions
     }
 
-    /// As [`Self::descriptions`].
+    /// What the peer has done for the run. Only an onlooker asks.
     pub(crate) fn contribution(&self, node: NodeId) -> Option<Contribution> {
         self.contributions.get(&node).copied()
     }
 
-    /// As [`Self::descriptions`].
+    /// Whether the peer needs no more of the data set. Only an onlooker asks.
     pub(crate) fn has_data(&self, node: NodeId) -> bool {
         self.with_data.contains(&node)
     }

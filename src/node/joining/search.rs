@@ -28,7 +28,7 @@ use crate::{
 /// The wait for more runs after the first. It exceeds the longest delay before a peer dials.
 const GRACE_PERIOD: Duration = Duration::from_millis(1_500);
 
-/// For commands that fail without a run.
+/// The search time of commands that fail without a run.
 pub(crate) const SEARCH_TIMEOUT: Duration = Duration::from_secs(6);
 
 const NO_HOST: &str = "nobody is training: machines answer, but only such as wait for a run or for the host of an \
@@ -37,20 +37,21 @@ const NO_HOST: &str = "nobody is training: machines answer, but only such as wai
 impl Discovery {
     /// The invitation that is meant. It comes before a run of its name, which is one of its trainings.
     pub(crate) fn invitation(&self, asked: Option<&str>) -> Result<Option<Invitation>, JoinError> {
-        let is_other = |name: Option<String>| {
-            self.invitations.iter().all(|invitation| Some(&invitation.name) != name.as_ref())
-        };
         let runs = self.runs.iter().filter(|run| !run.is_demonstration()).map(FoundRun::name);
-        if asked.is_none()
-            && runs
-                .chain(self.preparing.iter().map(|preparation| preparation.name.clone()))
-                .any(is_other)
-        {
+        let has_other_job = runs
+            .chain(self.preparing.iter().map(|preparation| preparation.name.clone()))
+            .any(|name| {
+                self.invitations.iter().all(|invitation| Some(&invitation.name) != name.as_ref())
+            });
+        if asked.is_none() && has_other_job {
             return Ok(None);
         }
-        let names =
-            |invitation: &Invitation| (invitation.id.to_string(), Some(invitation.name.clone()));
-        match choose_run(self.invitations.clone(), names, asked) {
+
+        match choose_run(
+            self.invitations.clone(),
+            |invitation: &Invitation| (invitation.id.to_string(), Some(invitation.name.clone())),
+            asked,
+        ) {
             Err(KeptError::NoRun(_)) => Ok(None),
             chosen => Ok(Some(chosen?)),
         }
@@ -79,24 +80,33 @@ impl Discovery {
         if self.is_locked_out() {
             return JoinError::locked(network, &self.locked);
         }
+
         let known: Vec<String> = self.runs.iter().map(FoundRun::label).collect();
         let mismatch = self.mismatch.iter().map(|note| format!("\n{note}")).collect::<String>();
-        JoinError::NoRun(if let Some(asked) = asked.filter(|_| !known.is_empty()) {
-            format!("no run is {asked}; there are: {}{mismatch}", known.join(", "))
-        } else if let Some(invitation) = self.invitations.first() {
-            format!("no run is trained here now; there is only {invitation}")
-        } else if let Some(idle) = self.idle_in_words() {
-            format!("nobody is training: {idle}{mismatch}")
-        } else if self.has_visitors {
-            NO_HOST.to_owned()
-        } else if let Some(report) = self.report.as_ref().filter(|_| self.is_empty()) {
-            format!("{report}\nstart a node with `ffp2p join`, or name one with --peer HOST:PORT")
-        } else {
-            "no run was found".to_owned()
-        })
+        JoinError::NoRun(
+            if let Some(asked) = asked
+                && !known.is_empty()
+            {
+                format!("no run is {asked}; there are: {}{mismatch}", known.join(", "))
+            } else if let Some(invitation) = self.invitations.first() {
+                format!("no run is trained here now; there is only {invitation}")
+            } else if let Some(idle) = self.idle_in_words() {
+                format!("nobody is training: {idle}{mismatch}")
+            } else if self.has_visitors {
+                NO_HOST.to_owned()
+            } else if let Some(report) = &self.report
+                && self.is_empty()
+            {
+                format!(
+                    "{report}\nstart a node with `ffp2p join`, or name one with --peer HOST:PORT"
+                )
+            } else {
+                "no run was found".to_owned()
+            },
+        )
     }
 
-    /// What a machine would join. That is a complete run only if no other has work.
+    /// What a machine would join. It takes a complete run only if no other has work.
     pub(crate) fn joinable(
         &self,
         env: &Env,
@@ -109,6 +119,7 @@ impl Discovery {
         if all.iter().any(|run| run.is_working() && !run.facts.is_demonstration) {
             all.retain(Candidate::is_working);
         }
+
         let Some(Candidate { live, preparation, .. }) = all.select(asked)? else { return Ok(None) };
         Ok(live.map(|run| Joinable::Run(Box::new(run))).or(preparation.map(Joinable::Preparation)))
     }
@@ -162,8 +173,10 @@ pub(crate) async fn await_run(
     asked: Option<&str>,
     sink: &mut dyn EventSink,
 ) -> Result<FoundRun, JoinError> {
-    let is_missing = |around: &Discovery| matches!(around.joinable(env, network, asked), Ok(None));
-    let around = search_for(env, network, asked, is_missing).await?;
+    let around = search_for(env, network, asked, |around| {
+        matches!(around.joinable(env, network, asked), Ok(None))
+    })
+    .await?;
     let run = match around.joinable(env, network, asked)? {
         Some(Joinable::Run(run)) => *run,
         Some(Joinable::Preparation(awaited)) => {

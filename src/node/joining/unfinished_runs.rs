@@ -1,6 +1,6 @@
 //! The saved runs that `join` can resume when no peer trains them, as after a power cut.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use super::{candidates::Candidates, discovery::FoundRun};
 use crate::{
@@ -27,22 +27,24 @@ fn is_default(spec: &Spec) -> bool {
     is_on_digits && spec.start.is_none() && typed_settings(spec, None).is_empty()
 }
 
+fn is_resumable(run: &KeptRun) -> bool {
+    run.has_nodes()
+        && !run.in_use
+        && !run.is_complete()
+        && run.spec.is_trainable_here()
+        && !is_stopped(run)
+        && !is_default(&run.spec)
+        && !run.last_used().elapsed().is_ok_and(|age| age > MAX_AGE)
+}
+
 /// Recent unfinished runs that this machine can train, the latest first, except stopped and replaced ones and the default
-/// run. If one is this machine's latest request among them, only that.
+/// run. If one is this machine's latest request among them, only that run is returned.
 pub(crate) fn resumable_runs(env: &Env, network: &ffp2p_net::Config) -> Vec<KeptRun> {
-    let is_stale = |at: SystemTime| at.elapsed().is_ok_and(|age| age > MAX_AGE);
-    let is_resumable = |run: &KeptRun| {
-        let is_open = !run.in_use && !run.is_complete() && run.spec.is_trainable_here();
-        run.has_nodes()
-            && is_open
-            && !is_stopped(run)
-            && !is_default(&run.spec)
-            && !is_stale(run.last_used())
-    };
     let mut runs: Vec<_> = kept_runs(env).into_iter().filter(is_resumable).collect();
     let mut all = Candidates::new(env, network);
     all.add_recorded();
     runs.retain(|run| !all.is_replaced(run.id()));
+
     all.retain(|candidate| runs.iter().any(|run| Some(run.id()) == candidate.run));
     if let Ok(Some(own)) = all.select(None)
         && own.is_own()

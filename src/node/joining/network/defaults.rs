@@ -1,4 +1,5 @@
-//! The network of a node on this machine, and its variants for processes that only visit.
+//! This machine's defaults on the network: its identity, the ports of visitors, and the rendezvous folder, in which
+//! the nodes of one host find each other.
 
 use std::{
     io,
@@ -38,7 +39,7 @@ pub(crate) fn as_visitor(node: Config) -> Config {
     Config { visits: true, listen, ..node }
 }
 
-/// For a second connection of a process whose first one may hold the port that the user named.
+/// The settings for a second connection of a process whose first one may hold the port that the user named.
 pub(crate) fn on_any_port(config: &Config) -> Config {
     let listen = match &config.listen {
         Listen::Everywhere(_) => Listen::Everywhere(0),
@@ -52,9 +53,7 @@ fn with_port_zero(mut at: SocketAddr) -> SocketAddr {
     at
 }
 
-// FOLDED: The rendezvous folder, in which the nodes of one host find each other.
-
-/// Creates a folder that the user named, and checks that it is usable.
+/// Creates a rendezvous folder that the user named, and checks that it is usable.
 pub(crate) fn prepare_folder(folder: &Path) -> io::Result<()> {
     if folder.exists() && !folder.is_dir() {
         return Err(io::Error::new(io::ErrorKind::NotADirectory, "it is not a folder"));
@@ -62,12 +61,12 @@ pub(crate) fn prepare_folder(folder: &Path) -> io::Result<()> {
     create_private_folder(folder).and_then(|()| try_to_write(folder))
 }
 
-/// The first default folder that is usable.
+/// The first default rendezvous folder that is usable.
 pub(crate) fn usual_folder() -> Option<PathBuf> {
-    default_folder(candidates())
+    first_usable(rendezvous_folders())
 }
 
-struct Candidate {
+struct RendezvousFolder {
     folder: PathBuf,
     /// Must already exist and belong to the user.
     parent: Option<PathBuf>,
@@ -75,23 +74,23 @@ struct Candidate {
 
 /// The folders that may be in use without `--rendezvous`.
 pub(crate) fn default_folders() -> impl Iterator<Item = PathBuf> {
-    candidates().into_iter().map(|candidate| candidate.folder)
+    rendezvous_folders().into_iter().map(|candidate| candidate.folder)
 }
 
-/// In order of preference.
-fn candidates() -> Vec<Candidate> {
+/// The default rendezvous folders, in order of preference.
+fn rendezvous_folders() -> Vec<RendezvousFolder> {
     let runtime = std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from);
     // The XDG specification has relative paths ignored.
     let runtime = runtime.filter(|dir| dir.is_absolute());
-    let runtime =
-        runtime.map(|parent| Candidate { folder: parent.join("ffp2p"), parent: Some(parent) });
+    let runtime = runtime
+        .map(|parent| RendezvousFolder { folder: parent.join("ffp2p"), parent: Some(parent) });
     let folder = std::env::temp_dir().join(format!("ffp2p-{}", user()));
-    runtime.into_iter().chain([Candidate { folder, parent: None }]).collect()
+    runtime.into_iter().chain([RendezvousFolder { folder, parent: None }]).collect()
 }
 
 /// The first usable candidate. Each unusable one gets a warning.
-fn default_folder(candidates: Vec<Candidate>) -> Option<PathBuf> {
-    for Candidate { folder, parent } in candidates {
+fn first_usable(candidates: Vec<RendezvousFolder>) -> Option<PathBuf> {
+    for RendezvousFolder { folder, parent } in candidates {
         let parent = parent.as_deref().map_or(Ok(()), |parent| {
             check_own_folder(parent)
                 .map_err(|error| format!("XDG_RUNTIME_DIR={}: {error}", parent.display()))
@@ -112,7 +111,7 @@ fn default_folder(candidates: Vec<Candidate>) -> Option<PathBuf> {
     None
 }
 
-/// The numeric id, because user names may be missing or shared.
+/// The user's numeric id, because user names may be missing or shared.
 #[cfg(unix)]
 fn user() -> String {
     rustix::process::geteuid().to_string()
@@ -134,11 +133,11 @@ mod rendezvous_tests {
     use super::*;
 
     fn chosen(candidates: &[(&Path, Option<&Path>)]) -> Option<PathBuf> {
-        let own = |(folder, parent): &(&Path, Option<&Path>)| Candidate {
+        let own = |(folder, parent): &(&Path, Option<&Path>)| RendezvousFolder {
             folder: (*folder).to_owned(),
             parent: parent.map(Path::to_owned),
         };
-        default_folder(candidates.iter().map(own).collect())
+        first_usable(candidates.iter().map(own).collect())
     }
 
     #[test]

@@ -35,7 +35,7 @@ pub(crate) async fn until_stopped(env: &Env, run: ffp2p_proto::Hash) {
     }
 }
 
-/// Lists the run. If this machine `asks` for it, helpers learn of that.
+/// Lists the run in the catalogue. If this machine `asks` for it, helpers learn of that.
 pub(crate) fn record_run(
     env: &Env,
     catalogue: &Catalogue,
@@ -74,7 +74,7 @@ impl Online {
         Ok(Self(runtime))
     }
 
-    /// Peers learn of it with the next node.
+    /// Peers learn of the offer with the next node.
     pub(crate) fn set_offer(&self, offer: Option<Offer>) {
         if let Some(shared) = SHARED.blocking_lock().as_mut() {
             shared.offer = offer;
@@ -93,7 +93,9 @@ impl Online {
 impl Drop for Online {
     fn drop(&mut self) {
         let shared = SHARED.blocking_lock().take();
-        shared.into_iter().for_each(|shared| self.block_on(shared.endpoint.close()));
+        if let Some(shared) = shared {
+            self.block_on(shared.endpoint.close());
+        }
     }
 }
 
@@ -113,6 +115,7 @@ pub(crate) async fn start_node(
         net.set_offer(offer);
         return Ok((net, events));
     }
+
     let endpoint = match open(env, &network).await {
         // Another node of this program may hold the port that it has named.
         Err(_) if network.visits => open(env, &on_any_port(&network)).await,
@@ -128,6 +131,7 @@ async fn shared_endpoint(env: &Env, network: &Config) -> Result<Option<Endpoint>
     else {
         return Ok(None);
     };
+
     // The user has typed a secret since, and that is a part of every handshake.
     if network.secret.is_some() && network.secret != config.secret {
         endpoint.clone().close().await;

@@ -16,7 +16,7 @@ pub(crate) fn runtime() -> Result<Runtime, JoinError> {
     Builder::new_multi_thread().worker_threads(1).enable_all().build().map_err(JoinError::Runtime)
 }
 
-/// Drops `work` if this thread's job is cancelled.
+/// Drops `work` if the job is cancelled.
 pub(crate) async fn run_until_cancelled<T>(
     env: &Env,
     work: impl Future<Output = T>,
@@ -32,7 +32,7 @@ pub(crate) async fn run_until_cancelled<T>(
     }
 }
 
-/// The runtime of a command, or of a program's job. All its threads have the context in which it was made.
+/// The runtime of a command, or of a program's job. Dropping it does not wait for blocking tasks.
 #[derive(Debug)]
 pub(crate) struct JobRuntime {
     handle: Handle,
@@ -53,6 +53,8 @@ impl JobRuntime {
 impl Drop for JobRuntime {
     fn drop(&mut self) {
         // An audit that was given up may still be in the middle of a layer.
-        self.runtime.take().into_iter().for_each(Runtime::shutdown_background);
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
     }
 }
