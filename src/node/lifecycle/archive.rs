@@ -37,7 +37,7 @@ use crate::{
     system::{activity::note_transfer, clock::now_ms},
 };
 
-/// Of the models that are in no store. The latest stays even if it is larger.
+/// The limit for the models that are in no store. The latest stays even if it is larger.
 const MAX_TEMPORARY_BYTES: u64 = 512 << 20;
 
 /// A longer record of who trained what would not fit one answer.
@@ -108,9 +108,13 @@ impl Archived {
             let listed = Disk::listed(&store, &spec)
                 .unwrap_or_else(|_| Disk::listed_while_in_use(&store, &spec));
             let plan = spec.run_plan();
-            let find =
-                |shard| listed.iter().find(|(end, _)| (end.shard, end.step) == (shard, plan.steps));
-            let ends: Vec<_> = plan.model_shards().map(find).collect::<Option<_>>()?;
+            let ends: Vec<_> = plan
+                .model_shards()
+                .map(|shard| {
+                    listed.iter().find(|(end, _)| (end.shard, end.step) == (shard, plan.steps))
+                })
+                .collect::<Option<_>>()?;
+
             let files = ends
                 .iter()
                 .map(|(end, folder)| (end.blob.hash, folder.join(end.blob.hash.to_string())));
@@ -120,6 +124,7 @@ impl Archived {
             let quick = blob.map(|blob| (blob.hash, path));
             let files =
                 files.chain(quick).map(|(hash, path)| (hash, Content::Stored(path))).collect();
+
             let summary = Summary::stored(&state, &entry.run.to_string()).unwrap_or_default();
             let mut archived =
                 Self::new(entry, &spec, ends.iter().map(|(end, _)| *end).collect(), summary);
@@ -137,12 +142,12 @@ pub(crate) struct Archive {
     books: Arc<Bookkeeper>,
     /// The latest first.
     models: Mutex<Vec<Archived>>,
-    /// The latest runs that it has declined, by their ids on the network, and why.
+    /// The latest runs that this machine has declined, by their ids on the network, and why.
     refusals: Mutex<Vec<(Hash, String)>>,
 }
 
 impl Archive {
-    /// Has the models of the runs that this machine has helped with on such a `network`.
+    /// Finds the models of the runs that this machine has helped with on such a `network`.
     pub(crate) fn open(env: &Env, network: &Config, books: Arc<Bookkeeper>) -> Self {
         books.sync();
         let models = Mutex::new(
@@ -167,6 +172,7 @@ impl Archive {
         if provenance.len() <= MAX_SPANS {
             new.manifest.provenance = provenance;
         }
+
         let quick = baseline_file(&self.env, spec).map(hashed);
         new.manifest.quick = quick.as_ref().map(|(blob, _)| *blob);
         for (blob, bytes) in
@@ -177,6 +183,7 @@ impl Archive {
                 Content::Temporary(Spool::temporary(bytes.into()))
             });
         }
+
         let mut models = self.models.lock();
         let mut bytes = new.temporary_bytes;
         models.retain(|old| {
@@ -191,7 +198,7 @@ impl Archive {
         &self.books
     }
 
-    /// `None` if it takes part after all.
+    /// Records why this machine declines a run, or with `None` that it takes part after all.
     pub(super) fn set_refusal(&self, network_id: Hash, why: Option<String>) {
         let mut refusals = self.refusals.lock();
         refusals.retain(|(id, _)| *id != network_id);
@@ -221,8 +228,8 @@ struct Shelf {
 }
 
 impl Shelf {
-    fn admits(&self, entry: &Entry) -> bool {
-        self.archive.env.requests().admits(entry.network_id, self.archive.machine, self.peer)
+    fn admits(&self, network_id: Hash) -> bool {
+        self.archive.env.requests().admits(network_id, self.archive.machine, self.peer)
     }
 
     /// The requests of a run that is no longer followed may have been forgotten, and its allow list with them.
@@ -232,7 +239,7 @@ impl Shelf {
             .followed()
             .runs()
             .any(|entry| entry.is_same(&model.entry) && entry.network_id == model.entry.network_id)
-            && self.admits(&model.entry)
+            && self.admits(model.entry.network_id)
             && !self.archive.env.requests().is_stopped(model.entry.network_id)
     }
 
@@ -240,14 +247,10 @@ impl Shelf {
         let refusals = self.archive.refusals.lock();
         let (id, why) =
             refusals.iter().find(|(id, _)| ArchiveRequest::Refusal.hash(*id) == asked)?;
-        self.archive
-            .env
-            .requests()
-            .admits(*id, self.archive.machine, self.peer)
-            .then(|| why.clone().into())
+        self.admits(*id).then(|| why.clone().into())
     }
 
-    /// Only that of a machine that has asked for the run counts.
+    /// A receipt counts only from a machine that has asked for the run.
     fn take_receipt(&self, sent: Hash) {
         let books = &self.archive.books;
         for entry in
@@ -263,29 +266,29 @@ impl Shelf {
         let followed = self.archive.books.followed();
         let models = self.archive.models.lock();
         let now = now_ms();
-        let line = |entry: &Entry| {
+
+        let mut listing = Vec::new();
+        for entry in
+            followed.runs().filter(|entry| entry.has_helped && self.admits(entry.network_id))
+        {
             let model =
                 models.iter().find(|model| model.entry.is_same(entry) && self.offers(model));
-            (model.is_some() || self.archive.env.requests().is_stopped(entry.network_id)).then(
-                || PastRun {
-                    run: entry.run,
-                    network_id: entry.network_id,
-                    name: entry.name.clone(),
-                    age_ms: followed
-                        .age_ms(entry.stamp, now)
-                        .saturating_add(model.map_or(0, |model| model.head_start_ms)),
-                    percent: model.map_or(entry.percent, |_| 100),
-                    has_model: model.is_some(),
-                    holders: Vec::new(),
-                },
-            )
-        };
-        followed
-            .runs()
-            .filter(|entry| entry.has_helped && self.admits(entry))
-            .filter_map(line)
-            .take(MAX_LISTED)
-            .collect()
+            if model.is_none() && !self.archive.env.requests().is_stopped(entry.network_id) {
+                continue;
+            }
+            let head_start_ms = model.map_or(0, |model| model.head_start_ms);
+            listing.push(PastRun {
+                run: entry.run,
+                network_id: entry.network_id,
+                name: entry.name.clone(),
+                age_ms: followed.age_ms(entry.stamp, now).saturating_add(head_start_ms),
+                percent: model.map_or(entry.percent, |_| 100),
+                has_model: model.is_some(),
+                holders: Vec::new(),
+            });
+        }
+        listing.truncate(MAX_LISTED);
+        listing
     }
 }
 
@@ -306,6 +309,7 @@ impl BlobSource for Shelf {
         if file.size > 0 {
             return index_of(file.size, |offset, len| self.part(&file.hash, offset, len));
         }
+
         self.archive.books.sync();
         self.take_receipt(file.hash);
         if let Some(why) = self.refusal(file.hash) {

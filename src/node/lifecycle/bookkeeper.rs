@@ -79,9 +79,10 @@ impl Bookkeeper {
 
     pub(super) fn record_delivery(&self, network_id: Hash, delivery: Delivery) {
         let followed = self.followed();
-        let is_open =
-            |entry: &&Entry| entry.network_id == network_id && entry.awaited_until != Some(0);
-        for entry in followed.runs().filter(is_open) {
+        for entry in followed
+            .runs()
+            .filter(|entry| entry.network_id == network_id && entry.awaited_until != Some(0))
+        {
             self.catalogue.amend(entry, |entry| match delivery {
                 Delivery::Awaited => _ = entry.awaited_until.get_or_insert(now_ms() + MAX_WAIT_MS),
                 Delivery::Done => entry.awaited_until = Some(0),
@@ -94,25 +95,29 @@ impl Bookkeeper {
         Arc::clone(&self.followed.lock())
     }
 
-    /// Those of them that this machine has helped with, if it still has the secret and the allow list that guarded them.
+    /// The followed runs that this machine has helped with, if it still has the secret and the allow list that guarded them.
     pub(super) fn helped(&self) -> Vec<Entry> {
-        let network = &self.network;
-        let state = self.catalogue.state();
-        let is_guarded = |entry: &Entry| {
-            let needs = |guard: Guard| {
-                entry
-                    .stores(&state)
-                    .iter()
-                    .any(|store| guard.is_recorded_in(&entry.folder_in(store)))
-            };
-            (network.secret.is_some() || !needs(Guard::Secret))
-                && (is_restricted(&self.env, network, entry.network_id) || !needs(Guard::AllowList))
-        };
-        self.followed()
+        let followed = self.followed();
+        followed
             .runs()
-            .filter(|entry| entry.has_helped && is_guarded(entry))
+            .filter(|entry| entry.has_helped && self.has_guards_of(entry))
             .cloned()
             .collect()
+    }
+
+    fn has_guards_of(&self, entry: &Entry) -> bool {
+        let state = self.catalogue.state();
+        let needs = |guard: Guard| {
+            entry.stores(&state).iter().any(|store| guard.is_recorded_in(&entry.folder_in(store)))
+        };
+        (self.network.secret.is_some() || !needs(Guard::Secret))
+            && (is_restricted(&self.env, &self.network, entry.network_id)
+                || !needs(Guard::AllowList))
+    }
+
+    /// Whether the run was stopped, and this machine keeps it only as a helper.
+    fn is_withdrawn(&self, entry: &Entry) -> bool {
+        entry.is_disposable && self.env.requests().is_stopped(entry.network_id)
     }
 
     pub(crate) fn sync(&self) {
@@ -121,6 +126,7 @@ impl Bookkeeper {
         if synced.replace(state) == Some(state) {
             return;
         }
+
         let whole = self.catalogue.read();
         let mut followed = whole.clone();
         followed.entries.retain(|entry| {
@@ -132,16 +138,18 @@ impl Bookkeeper {
             *count += 1;
             *count <= MAX_FOLLOWED
         });
+
         for entry in &followed.entries {
             self.env.requests().pin(entry.network_id);
             self.catalogue.sync_requests(entry, self.env.requests());
         }
-        let is_withdrawn =
-            |entry: &Entry| entry.is_disposable && self.env.requests().is_stopped(entry.network_id);
-        for entry in followed.runs().filter(|entry| is_withdrawn(entry) && !entry.data.is_empty()) {
-            HelpedRuns::of(&self.env)
-                .iter()
-                .for_each(|helped| helped.erase_data(entry, &whole, |other| !is_withdrawn(other)));
+
+        for entry in
+            followed.runs().filter(|entry| self.is_withdrawn(entry) && !entry.data.is_empty())
+        {
+            if let Some(helped) = HelpedRuns::of(&self.env) {
+                helped.erase_data(entry, &whole, |other| !self.is_withdrawn(other));
+            }
             self.catalogue.amend(entry, |entry| entry.data.clear());
         }
         *self.followed.lock() = Arc::new(followed);

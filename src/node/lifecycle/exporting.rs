@@ -69,14 +69,14 @@ pub(crate) async fn export(
     sink: &mut dyn EventSink,
 ) -> Result<Model, JoinError> {
     let lookout = Lookout::open(env, network).await?;
-    let export = Export { env: env.clone(), network, query, lookout, began: Instant::now() };
+    let export = Export { env, network, query, lookout, began: Instant::now() };
     let model = export.run(sink).await;
     export.lookout.close().await;
     model
 }
 
 struct Export<'a> {
-    env: Env,
+    env: &'a Env,
     network: &'a Config,
     query: Query<'a>,
     lookout: Lookout,
@@ -90,7 +90,7 @@ impl<'a> Export<'a> {
 
     async fn candidates(&self, with_archives: bool) -> Candidates<'a> {
         let past = if with_archives { past_runs(self.lookout.net()).await } else { Vec::new() };
-        let mut all = Candidates::live(&self.env, self.network, &self.lookout.discovery());
+        let mut all = Candidates::live(self.env, self.network, &self.lookout.discovery());
         all.retain(|job| !job.is_prediction());
         all.add_past(past);
         if self.query.takes_stored {
@@ -110,9 +110,10 @@ impl<'a> Export<'a> {
                 chosen = self.await_run(&chosen, sink).await?;
                 continue;
             };
-            let is_stored = is_stored_whole(&self.env, &chosen);
+            let is_stored = is_stored_whole(self.env, &chosen);
             let is_finished = is_stored || chosen.is_offered();
             let live = chosen.live.clone().filter(|live| live.is_complete() || !is_finished);
+
             // The scores belong to the spec of the run. A quick model has another.
             let (model, spec, summary) = match live {
                 Some(mut live) => {
@@ -121,7 +122,7 @@ impl<'a> Export<'a> {
                     aim(&mut network, live.id);
                     let Query { if_unfinished, which, .. } = self.query;
                     let fetching =
-                        from_lan(&self.env, &mut live, network, if_unfinished, which, sink);
+                        from_lan(self.env, &mut live, network, if_unfinished, which, sink);
                     tokio::select! {
                         model = fetching => (model?, live.spec()?.clone(), live.summary),
                         next = self.until_moved(&chosen) => {
@@ -141,15 +142,13 @@ impl<'a> Export<'a> {
                         return self.read_stored(&chosen, &around, sink);
                     };
                     (self.query.check)(offer.spec())?;
-                    (
-                        offer
-                            .fetch_model(&self.env, self.lookout.net(), self.query.which, sink)
-                            .await?,
-                        offer.spec().clone(),
-                        offer.summary(),
-                    )
+                    let model = offer
+                        .fetch_model(self.env, self.lookout.net(), self.query.which, sink)
+                        .await?;
+                    (model, offer.spec().clone(), offer.summary())
                 }
             };
+
             if self.query.which == Which::Best
                 && (self.query.if_unfinished != IfUnfinished::TakeLatest
                     || summary.final_score(&spec).is_some())
@@ -165,12 +164,12 @@ impl<'a> Export<'a> {
 
     fn export_note(&self, message: String, run: String, summary: &Summary, spec: &Spec) -> Note {
         let note = Note::new(message).headline(Topic::Exporting, run);
-        match summary.final_score(spec).filter(|_| self.query.which == Which::Best) {
-            Some((quality, samples)) => {
+        match summary.final_score(spec) {
+            Some((quality, samples)) if self.query.which == Which::Best => {
                 let topic = if spec.target().is_class() { Topic::Accuracy } else { Topic::Score };
                 note.headline(topic, quality.with_samples(samples))
             }
-            None => note,
+            _ => note,
         }
     }
 
@@ -183,30 +182,25 @@ impl<'a> Export<'a> {
         loop {
             let all = self.candidates(true).await;
             let chosen = all.select(asked)?;
-            let is_at_hand = |run: &Candidate| {
-                run.is_on_network() || run.is_working() || is_stored_whole(&self.env, run)
-            };
-            if !chosen.as_ref().is_some_and(is_at_hand)
-                && around.locked.is_empty()
-                && self.began.elapsed() < SEARCH_TIMEOUT
-            {
+            let is_at_hand = chosen.as_ref().is_some_and(|run| {
+                run.is_on_network() || run.is_working() || is_stored_whole(self.env, run)
+            });
+            if !is_at_hand && around.locked.is_empty() && self.began.elapsed() < SEARCH_TIMEOUT {
                 sleep(2 * TICK).await;
                 continue;
             }
+
             let Some(chosen) = chosen else {
-                return Err(self.refusal(
-                    around,
-                    &match asked {
-                        Some(asked) => format!(
-                            "no run that is kept here is called {asked}, or begins with that"
-                        ),
-                        None if self.query.takes_stored => {
-                            "no complete run is kept here".to_owned()
-                        }
-                        None => "--peer and --swarm mean a run on the network".to_owned(),
-                    },
-                ));
+                let why = match asked {
+                    Some(asked) => {
+                        format!("no run that is kept here is called {asked}, or begins with that")
+                    }
+                    None if self.query.takes_stored => "no complete run is kept here".to_owned(),
+                    None => "--peer and --swarm mean a run on the network".to_owned(),
+                };
+                return Err(self.refusal(around, &why));
             };
+
             let others = all.iter().filter(|run| {
                 run.is_working() && run.network_id != chosen.network_id && run.run.is_some()
             });
@@ -220,16 +214,16 @@ impl<'a> Export<'a> {
                     ),
                 );
             }
+
             // The run that the user waits for may be behind a firewall or a secret.
             let is_alone = asked.is_none()
                 && around.idle.is_empty()
                 && !all.iter().any(Candidate::is_on_network);
-            let is_old = |kept: &KeptRun| {
-                !kept.in_use && kept.changed.elapsed().is_ok_and(|age| age > self.began.elapsed())
-            };
             if is_alone
-                && (self.waits() || !chosen.is_own() && !around.locked.is_empty())
-                && let Some(kept) = kept(&self.env, &chosen).filter(is_old)
+                && (self.waits() || (!chosen.is_own() && !around.locked.is_empty()))
+                && let Some(kept) = kept(self.env, &chosen)
+                && !kept.in_use
+                && kept.changed.elapsed().is_ok_and(|age| age > self.began.elapsed())
                 && chosen.stopped_at().is_none()
             {
                 let why = format!(
@@ -273,24 +267,21 @@ impl<'a> Export<'a> {
         if !self.query.awaits_start {
             return Err(JoinError::Preparing(activity));
         }
+
         let mut notes = WaitReporter::default();
         let mut last_news = Instant::now();
         loop {
             let is_lost = last_news.elapsed() >= LOST;
-            notes.update(
-                sink,
-                Some(if is_lost {
-                    MISSING.to_owned()
-                } else {
-                    format!("{activity}; waiting for it")
-                }),
-            );
+            let message =
+                if is_lost { MISSING.to_owned() } else { format!("{activity}; waiting for it") };
+            notes.update(sink, Some(message));
             sleep(if is_lost { 4 * TICK } else { TICK }).await;
             if awaited.network_id.is_some_and(|id| self.env.requests().is_stopped(id)) {
                 return Err(JoinError::Unfinished(format!(
                     "{label} was stopped before its run began"
                 )));
             }
+
             let mut all = self.candidates(is_lost).await;
             // A machine that only resumes a stored run signs no request for its announcement.
             let is_unsigned = !awaited.is_own() && awaited.facts.requests.iter().next().is_none();
@@ -299,24 +290,24 @@ impl<'a> Export<'a> {
                 !awaited.follows(run)
                     && (run.run.is_none()
                         || run.follows(awaited)
-                        || is_unsigned && run.live.is_some())
+                        || (is_unsigned && run.live.is_some()))
             });
+
             match all.select(None)? {
                 Some(run)
                     if run.run.is_some()
                         && (run.is_on_network()
                             || run.stopped_at().is_some()
-                            || is_stored_whole(&self.env, &run)) =>
+                            || is_stored_whole(self.env, &run)) =>
                 {
                     return Ok(run);
                 }
                 Some(run)
-                    if run.is_working()
-                        || kept(&self.env, &run).is_some_and(|kept| kept.in_use) =>
+                    if run.is_working() || kept(self.env, &run).is_some_and(|kept| kept.in_use) =>
                 {
-                    run.preparation
-                        .iter()
-                        .for_each(|found| sink.gauge().follow(found.id, found.state()));
+                    if let Some(found) = &run.preparation {
+                        sink.gauge().follow(found.id, found.state());
+                    }
                     last_news = Instant::now();
                 }
                 Some(_) | None => {}
@@ -335,21 +326,22 @@ impl<'a> Export<'a> {
                 last_seen = Instant::now();
                 continue;
             }
+
             let mut all = self.candidates(is_lost).await;
             let same = all.iter().find(|run| run.run == chosen.run).cloned();
-            all.retain(|run| match chosen.facts.is_demonstration {
-                true => {
+            all.retain(|run| {
+                if chosen.facts.is_demonstration {
                     !run.facts.is_demonstration
                         && (run.preparation.is_some()
                             || run.live.as_ref().is_some_and(|live| live.takes_helpers()))
-                }
-                false => {
+                } else {
                     run.run != chosen.run
                         && run.name == chosen.name
                         && run.follows(chosen)
                         && (run.is_on_network() || run.is_working())
                 }
             });
+
             if self.waits()
                 && let Ok(Some(next)) = all.select(None)
             {
@@ -357,12 +349,26 @@ impl<'a> Export<'a> {
             }
             match same {
                 Some(run) if run.live.is_some() => last_seen = Instant::now(),
-                Some(run) if is_lost && (run.is_offered() || is_stored_whole(&self.env, &run)) => {
+                Some(run) if is_lost && (run.is_offered() || is_stored_whole(self.env, &run)) => {
                     return run;
                 }
                 _ if is_lost => last_seen = Instant::now(),
                 _ => {}
             }
+        }
+    }
+
+    /// The error for a run whose model this disk lacks. That the run was stopped says more than `why`.
+    fn not_stored(&self, chosen: &Candidate, around: &Discovery, why: &str) -> JoinError {
+        let label = chosen.label();
+        match chosen.stopped_at() {
+            Some(100) => JoinError::NoRun(format!(
+                "run {label} was withdrawn, so helpers no longer offer its model; the command that started it fetches that"
+            )),
+            Some(percent) => {
+                JoinError::Unfinished(format!("run {label} was stopped at {percent} %; {STOPPED}"))
+            }
+            None => self.refusal(around, why),
         }
     }
 
@@ -374,44 +380,34 @@ impl<'a> Export<'a> {
     ) -> Result<Model, JoinError> {
         let Query { asked, which, check, .. } = self.query;
         let now = self.query.if_unfinished == IfUnfinished::TakeLatest;
-        let refuse = |why: String| {
-            Err(match chosen.stopped_at() {
-                Some(100) => JoinError::NoRun(format!(
-                    "run {} was withdrawn, so helpers no longer offer its model; the command that started it fetches that",
-                    chosen.label()
-                )),
-                Some(percent) => JoinError::Unfinished(format!(
-                    "run {} was stopped at {percent} %; {STOPPED}",
-                    chosen.label()
-                )),
-                None => self.refusal(around, &why),
-            })
-        };
-        if let Some(run) = kept(&self.env, chosen) {
+
+        if let Some(run) = kept(self.env, chosen) {
             if let Some(why) = objection(&run, now, which) {
-                return refuse(why);
+                return Err(self.not_stored(chosen, around, &why));
             }
             let called = if asked.is_some() {
                 "the kept run"
             } else {
                 "the latest kept run (--run takes another)"
             };
-            let message = format!("exporting {called}: {}", kept_as_text(&self.env, &run));
+            let message = format!("exporting {called}: {}", kept_as_text(self.env, &run));
             let label = format!("{}, kept on this machine", chosen.label());
-            note(sink, self.export_note(message, label, &Summary::of(&self.env, &run), &run.spec));
+            note(sink, self.export_note(message, label, &Summary::of(self.env, &run), &run.spec));
             check(&run.spec)?;
-            return Ok(assemble(&self.env, &run.spec, &run.stores, now, which)?);
+            return Ok(assemble(self.env, &run.spec, &run.stores, now, which)?);
         }
-        let Some(origin) = origins(&self.env, chosen).find(|origin| now || origin.is_complete())
+
+        let Some(origin) = origins(self.env, chosen).find(|origin| now || origin.is_complete())
         else {
-            return refuse(format!("the model of run {} is not kept here", chosen.label()));
+            let why = format!("the model of run {} is not kept here", chosen.label());
+            return Err(self.not_stored(chosen, around, &why));
         };
         note(
             sink,
             format!("exporting run {} as kept in {}", chosen.label(), shown_path(&origin.store)),
         );
         check(&origin.spec)?;
-        Ok(assemble(&self.env, &origin.spec, &[origin.store], now, which)?)
+        Ok(assemble(self.env, &origin.spec, &[origin.store], now, which)?)
     }
 }
 
@@ -443,10 +439,10 @@ fn kept(env: &Env, run: &Candidate) -> Option<KeptRun> {
 fn objection(run: &KeptRun, now: bool, which: Which) -> Option<String> {
     let id = run.id().short();
     let takes_quick =
-        run.spec.baseline().is_some() && (which == Which::Quick || now && which == Which::Best);
+        run.spec.baseline().is_some() && (which == Which::Quick || (now && which == Which::Best));
     let has_model = takes_quick
         || run.is_complete()
-        || now && (run.in_use || run.steps.iter().all(|step| *step > 0));
+        || (now && (run.in_use || run.steps.iter().all(|step| *step > 0)));
     if run.in_use && !takes_quick && !now {
         return Some(format!(
             "a process is training run {id}: --now takes its model as it is; for a node, --wait needs its --rendezvous or --peer"

@@ -10,7 +10,7 @@ use ffp2p_net::{Config, Handle};
 use ffp2p_proto::{
     Hash, Time,
     delivery::DeliveryWatch,
-    phases::{Demand, Lifecycle, Phase, Stage, Standing, View},
+    phases::{Demand, Lifecycle, Phase, Sighting, Stage, Standing, View},
     requests::MachineKey,
     seats::Offer,
 };
@@ -49,7 +49,7 @@ const QUICK_LOAD: Duration = Duration::from_secs(2);
 /// A helper gets this long to notice that there are no more photos, and to say what it has done.
 const FEATURES_GRACE: Duration = Duration::from_secs(1);
 
-/// Runs that a helper means to return to.
+/// The most runs that a helper means to return to.
 const MAX_POSTPONED: usize = 4;
 
 #[derive(Clone, Copy, Debug)]
@@ -69,21 +69,21 @@ pub(crate) struct Follower {
     began: Instant,
     /// The only name that counts, if the user gave one.
     asked: Option<String>,
-    /// Without them, this machine only waits.
+    /// Without resources, this machine only waits.
     resources: Option<Resources>,
-    /// With the key of this machine. Without one, it joins also a run that has enough machines.
+    /// This machine's key and offer. Without an offer, it also joins a run that has enough machines.
     offer: Option<(MachineKey, Offer)>,
-    /// The data set that it has fetched in advance, as a keeper.
+    /// The data set that this machine has fetched in advance, as a keeper.
     prefetched: Option<String>,
-    /// Only a helper has one.
+    /// Only a helper has an archive.
     archive: Option<Arc<Archive>>,
     latest: Discovery,
     expected: Option<Preparation>,
     /// The present run, as it was found.
     present: Option<FoundRun>,
-    /// The latest first.
+    /// The runs that this machine means to return to, the latest first.
     postponed: Vec<FoundRun>,
-    /// For each run in sight, since that takes a while to compute.
+    /// How many machines each run in sight can use, which takes a while to compute.
     useful_workers: BTreeMap<Hash, u16>,
     /// The last note on another version.
     mismatch: Option<String>,
@@ -123,7 +123,7 @@ impl Follower {
         Some(offer)
     }
 
-    /// Whether it may join a run that a first search has found. If not, it is on standby for it.
+    /// Whether this machine may join a run that a first search has found. If not, it is on standby for it.
     pub(crate) fn takes_seat(&mut self, run: &FoundRun) -> bool {
         let holdings = Holdings { runs: &self.postponed, prefetched: self.prefetched.as_deref() };
         let sighting = run_sighting(&self.env, run, &mut self.useful_workers, self.offer, holdings);
@@ -141,7 +141,7 @@ impl Follower {
         self.postponed.truncate(MAX_POSTPONED);
     }
 
-    /// The run that it has turned to, or is in.
+    /// The run that this machine has turned to, or is in.
     pub(crate) fn run(&self) -> Option<Hash> {
         self.lifecycle.run()
     }
@@ -159,10 +159,12 @@ impl Follower {
 
     /// Takes this run, whose inputs are to be fetched.
     pub(crate) fn choose(&mut self, run: &FoundRun) {
-        let stage = match run.is_demonstration() && self.asked.is_none() {
-            true => Stage::Demonstration,
-            false if run.is_complete() => Stage::Complete,
-            false => Stage::Unfinished,
+        let stage = if run.is_demonstration() && self.asked.is_none() {
+            Stage::Demonstration
+        } else if run.is_complete() {
+            Stage::Complete
+        } else {
+            Stage::Unfinished
         };
         self.lifecycle.choose(run.id, stage, self.now());
 
@@ -176,11 +178,14 @@ impl Follower {
             let stage = if is_demonstration { Stage::Demonstration } else { Stage::Unfinished };
             self.lifecycle.choose(id, stage, self.now());
         }
+
         self.present.take_if(|run| run.id != id);
         self.postponed.retain(|run| run.id != id);
         self.prefetched = None;
         self.delivery = DeliveryWatch::default();
-        self.archive.iter().for_each(|archive| archive.set_refusal(id, None));
+        if let Some(archive) = &self.archive {
+            archive.set_refusal(id, None);
+        }
         self.useful_workers.insert(id, useful_workers(spec));
         self.lifecycle.succeeded(self.now());
     }
@@ -193,7 +198,7 @@ impl Follower {
         self.lifecycle.failed(self.now());
     }
 
-    /// Goes on serving the model of the run that it has left.
+    /// Goes on serving the model of the run that this machine has left.
     pub(crate) fn archive(&self, entry: &Entry, spec: &Spec, finished: Finished) {
         let head_start_ms =
             self.present.as_ref().map_or(0, |run| run.ages.oldest.as_millis() as u64);
@@ -202,7 +207,7 @@ impl Follower {
         }
     }
 
-    /// Says why it has left an unfinished run. If its work `is_stored`, it returns later to a run that was only put off.
+    /// Says why this machine has left an unfinished run. If its work `is_stored`, it returns later to a run that was only put off.
     pub(crate) fn moved_on(&mut self, from: &Entry, is_stored: bool) -> Option<String> {
         let can_resume = is_stored && has_data(&self.env, from);
         let standby = self.lifecycle.standby();
@@ -215,20 +220,18 @@ impl Follower {
                 from.label()
             ));
         }
+
         let next_id = self.lifecycle.run().or(standby)?;
         let next = self.latest.runs.iter().find(|run| run.id == next_id)?;
-        let is_newer = self
-            .env
-            .requests()
-            .of(from.network_id)
-            .is_superseded_by(&self.env.requests().of(next.id));
+        let requests = self.env.requests();
+        let is_newer = requests.of(from.network_id).is_superseded_by(&requests.of(next.id));
         let why = if is_newer {
             "its machine has asked for a newer one"
         } else {
             "it has enough machines"
         };
-        // A run of the same name is a corrected one.
         let next_label = next.label();
+        // A run of the same name is a corrected one.
         if is_newer && can_resume && next.name() != from.name {
             self.postpone();
         }
@@ -240,7 +243,7 @@ impl Follower {
         self.postponed.truncate(MAX_POSTPONED);
     }
 
-    /// The run that it has turned to, in words.
+    /// The run that this machine has turned to, in words.
     pub(crate) fn next_in_words(&self) -> String {
         let name = match self.latest.runs.iter().find(|run| Some(run.id) == self.lifecycle.run()) {
             Some(run) => run.name(),
@@ -258,6 +261,7 @@ impl Follower {
         if let Some(run) = self.take_chosen() {
             return Ok(run);
         }
+
         let lookout = self.look_out(visitor).await?;
         let mut notes = WaitReporter::default();
         let mut has_named_lock = false;
@@ -279,9 +283,12 @@ impl Follower {
                 lookout.close().await;
                 return Ok(run);
             }
-            if self.latest.mismatch.is_some() && self.latest.mismatch != self.mismatch {
+
+            if let Some(message) = &self.latest.mismatch
+                && self.latest.mismatch != self.mismatch
+            {
                 self.mismatch.clone_from(&self.latest.mismatch);
-                self.mismatch.iter().for_each(|message| note(sink, message.as_str()));
+                note(sink, message.as_str());
             }
             // A question for the secret would end the waiting of a machine that nobody watches.
             if visitor.secret.is_some()
@@ -319,8 +326,10 @@ impl Follower {
         let mut lookout = None;
         while self.lifecycle.run() == run {
             if lookout.is_some() != self.lifecycle.is_looking() {
-                lookout =
-                    lookout.is_none().then(|| Lookout::beside(&self.env, net, run, is_locked));
+                lookout = match lookout {
+                    Some(_) => None,
+                    None => Some(Lookout::beside(&self.env, net, run, is_locked)),
+                };
             }
             sleep(2 * TICK).await;
             if let Some(state) = state() {
@@ -338,12 +347,14 @@ impl Follower {
     }
 
     pub(crate) fn is_withdrawn(&self, id: Hash) -> bool {
-        let is_removed = || self.archive.as_ref().is_some_and(|archive| archive.is_removed(id));
-        self.env.requests().is_stopped(id) || is_removed()
+        self.env.requests().is_stopped(id)
+            || self.archive.as_ref().is_some_and(|archive| archive.is_removed(id))
     }
 
     fn attach(&self, net: &Handle) {
-        self.archive.iter().for_each(|archive| net.set_archive(Arc::clone(archive).source()));
+        if let Some(archive) = &self.archive {
+            net.set_archive(Arc::clone(archive).source());
+        }
     }
 
     async fn compute_features(
@@ -368,10 +379,12 @@ impl Follower {
             &mut prefetched,
             sink,
         ));
+
         tokio::select! {
-            is_over = &mut helping => match is_over {
-                true => self.lifecycle.succeeded(self.now()),
-                false => self.failed(None),
+            is_over = &mut helping => if is_over {
+                self.lifecycle.succeeded(self.now());
+            } else {
+                self.failed(None);
             },
             () = self.until_next_phase(lookout, &gauge) => if !self.env.is_paused() {
                 let _ = timeout(FEATURES_GRACE, &mut helping).await;
@@ -395,61 +408,32 @@ impl Follower {
             self.lifecycle.phase(),
             Phase::Searching | Phase::Waiting | Phase::Missing | Phase::Standby(_)
         );
-        match self.expected.as_ref().filter(|_| !is_idle) {
-            Some(expected) => gauge.follow(expected.id, expected.state()),
-            None => gauge.clear(),
+        match &self.expected {
+            Some(expected) if !is_idle => gauge.follow(expected.id, expected.state()),
+            _ => gauge.clear(),
         }
     }
 
     fn observe(&mut self, lookout: Option<&Lookout>, own: OwnState) {
         self.latest = lookout.map(Lookout::discovery).unwrap_or_default();
-        let is_stopped = |id: Hash| self.env.requests().is_stopped(id);
         let own_run = self.lifecycle.run();
         let standing = if own_run.is_some_and(|id| self.is_withdrawn(id)) {
             Standing::Stopped
         } else {
             own.standing
         };
-        let live = |id: Hash| self.latest.runs.iter().find(|run| run.id == id);
-        self.useful_workers.retain(|id, _| Some(*id) == own_run || live(*id).is_some());
-        self.postponed.retain(|run| {
-            let ends_it = |live: &FoundRun| {
-                live.id == run.id && live.is_complete()
-                    || is_corrected(&self.env, run, live.id, live.summary.name.as_deref())
-            };
-            let is_removed =
-                self.archive.as_ref().is_some_and(|archive| archive.is_removed(run.id));
-            !is_stopped(run.id) && !is_removed && !self.latest.runs.iter().any(ends_it)
+        self.useful_workers.retain(|id, _| {
+            Some(*id) == own_run || self.latest.runs.iter().any(|run| run.id == *id)
         });
+        self.forget_ended_runs();
+
         let demand = own_run.map(|id| Demand {
             requests: self.env.requests().of(id),
             is_attended: lookout.is_some_and(|lookout| lookout.is_attended(id)),
             workers: own.progress.workers,
             useful_workers: self.useful_workers.get(&id).copied().unwrap_or(0),
         });
-        let is_asked = |name: &Option<String>| self.asked.is_none() || *name == self.asked;
-        let is_wanted = |run: &&FoundRun| {
-            let only_watches = self.resources.is_none();
-            is_asked(&run.summary.name)
-                && !is_stopped(run.id)
-                && (self.asked.is_some() || only_watches || run.takes_helpers())
-        };
-        let preparing =
-            self.latest.preparing.iter().filter(|new| is_asked(&new.name) && !is_stopped(new.id));
-        let holdings = Holdings { runs: &self.postponed, prefetched: self.prefetched.as_deref() };
-        let runs = self.latest.runs.iter().filter(is_wanted);
-        let runs = runs.filter_map(|run| {
-            run_sighting(&self.env, run, &mut self.useful_workers, self.offer, holdings)
-        });
-        let postponed =
-            self.postponed.iter().filter(|run| live(run.id).is_none() && Some(run.id) != own_run);
-        let runs =
-            runs.chain(postponed.map(|run| empty_sighting(&self.env, run.id, Stage::Postponed)));
-        let runs = runs
-            .chain(
-                preparing.clone().map(|preparation| preparation_sighting(&self.env, preparation)),
-            )
-            .collect();
+        let runs = self.sightings();
         let view = View {
             runs,
             standing,
@@ -457,6 +441,7 @@ impl Follower {
             demand: demand.unwrap_or_default(),
             seat: own.seat,
         };
+
         if let Some((archive, run)) = self.archive.as_ref().zip(own_run)
             && lookout.is_some()
             && let Some(delivery) = self.delivery.observe(&view, self.now())
@@ -466,10 +451,66 @@ impl Follower {
         self.lifecycle.observe(&view, self.now());
         if let Phase::Expecting(id) | Phase::ComputingFeatures(id) | Phase::Paused(id) =
             self.lifecycle.phase()
-            && let Some(preparation) = preparing.clone().find(|preparation| preparation.id == id)
+            && let Some(preparation) = self
+                .latest
+                .preparing
+                .iter()
+                .find(|new| new.id == id && self.is_wanted(id, new.name.as_deref()))
         {
             self.expected = Some(preparation.clone());
         }
+    }
+
+    /// Drops the postponed runs that have been withdrawn, completed or corrected.
+    fn forget_ended_runs(&mut self) {
+        let mut postponed = std::mem::take(&mut self.postponed);
+        postponed.retain(|run| {
+            !self.is_withdrawn(run.id)
+                && !self.latest.runs.iter().any(|live| {
+                    (live.id == run.id && live.is_complete())
+                        || is_corrected(&self.env, run, live.id, live.summary.name.as_deref())
+                })
+        });
+        self.postponed = postponed;
+    }
+
+    /// The runs that this machine could turn to: the live ones, the postponed ones, and those about to begin.
+    fn sightings(&mut self) -> Vec<Sighting> {
+        let Discovery { runs, preparing, .. } = &self.latest;
+        let holdings = Holdings { runs: &self.postponed, prefetched: self.prefetched.as_deref() };
+        let takes_any = self.asked.is_some() || self.resources.is_none();
+
+        let mut sightings = Vec::new();
+        for run in runs {
+            if self.is_wanted(run.id, run.summary.name.as_deref())
+                && (takes_any || run.takes_helpers())
+            {
+                sightings.extend(run_sighting(
+                    &self.env,
+                    run,
+                    &mut self.useful_workers,
+                    self.offer,
+                    holdings,
+                ));
+            }
+        }
+        for run in &self.postponed {
+            if runs.iter().all(|live| live.id != run.id) && Some(run.id) != self.run() {
+                sightings.push(empty_sighting(&self.env, run.id, Stage::Postponed));
+            }
+        }
+        for new in preparing {
+            if self.is_wanted(new.id, new.name.as_deref()) {
+                sightings.push(preparation_sighting(&self.env, new));
+            }
+        }
+        sightings
+    }
+
+    /// Whether a run has the name that the user gave, if any, and has not been stopped.
+    fn is_wanted(&self, id: Hash, name: Option<&str>) -> bool {
+        (self.asked.is_none() || name == self.asked.as_deref())
+            && !self.env.requests().is_stopped(id)
     }
 
     fn take_chosen(&mut self) -> Option<FoundRun> {

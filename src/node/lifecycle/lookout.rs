@@ -33,7 +33,7 @@ const ASK_AGAIN: Duration = Duration::from_secs(1);
 /// A machine on standby asks no further members about their run, once this many have answered.
 const STANDBY_INFORMANTS: usize = 3;
 
-/// It asks less often if the answers would exceed this many bytes in [`ASK_AGAIN`], because they repeat the run's spec.
+/// A machine on standby asks less often if the answers would exceed this many bytes in [`ASK_AGAIN`], because they repeat the run's spec.
 const STANDBY_BYTES: usize = 8 << 10;
 const MAX_STANDBY_PAUSE: Duration = Duration::from_secs(20);
 
@@ -62,15 +62,15 @@ impl Seen {
 
     /// The members that have described the run in which this machine waits.
     fn informants(&self) -> impl Iterator<Item = NodeId> {
-        let is_member = |found: &Found| found.about.as_ref().is_some_and(|it| it.data.is_some());
         let answers = self.answers.values().map(|(found, _)| found);
         answers
-            .filter(move |found| Some(found.run) == self.standby && is_member(found))
+            .filter(|found| Some(found.run) == self.standby)
+            .filter(|found| found.about.as_ref().is_some_and(|about| about.data.is_some()))
             .map(|found| found.peer)
     }
 }
 
-/// It stops asking when it is dropped.
+/// Asks the connected peers for their runs, until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Lookout {
     env: Env,
@@ -139,14 +139,17 @@ impl Lookout {
 
     async fn until_answer(&self, wait: Duration, further: Duration) -> bool {
         let mut deadline = Instant::now() + wait;
-        let has_answer = || !self.seen.lock().answers.is_empty();
         while Instant::now() < deadline {
-            if has_answer() || !self.newly_locked().await.is_empty() {
+            if self.has_answer() || !self.newly_locked().await.is_empty() {
                 deadline = deadline.min(Instant::now() + further);
             }
             tokio::time::sleep(TICK / 4).await;
         }
-        has_answer()
+        self.has_answer()
+    }
+
+    fn has_answer(&self) -> bool {
+        !self.seen.lock().answers.is_empty()
     }
 
     /// The addresses of nodes with another secret, if a connection has failed since the last call.
@@ -160,20 +163,20 @@ impl Lookout {
     /// Whether a peer that has asked for this run is in it.
     pub(crate) fn is_attended(&self, run: Hash) -> bool {
         let requests = self.env.requests().of(run);
-        let asks = |peer: &PeerInfo| requests.requesters().any(|key| *key == peer.machine.key());
-        self.seen.lock().endpoints.iter().any(|peer| peer.runs.contains(&run) && asks(peer))
+        self.seen.lock().endpoints.iter().any(|peer| {
+            peer.runs.contains(&run) && requests.requesters().any(|key| *key == peer.machine.key())
+        })
     }
 
     pub(crate) fn discovery(&self) -> Discovery {
-        let aged = |(found, at): &(Found, Instant)| {
-            let mut found = found.clone();
+        let seen = self.seen.lock();
+        let mut answers = Vec::new();
+        for (mut found, at) in seen.answers.values().cloned() {
             if let Some(about) = &mut found.about {
                 about.age_seconds = about.age_seconds.saturating_add(at.elapsed().as_secs());
             }
-            found
-        };
-        let seen = self.seen.lock();
-        let found = seen.answers.values().map(aged).collect();
+            answers.push(found);
+        }
         let mut idle: Vec<_> = seen
             .endpoints
             .iter()
@@ -183,13 +186,16 @@ impl Lookout {
         let mismatch =
             seen.mismatch.as_ref().map(|why| format!("a machine here has another version: {why}"));
         drop(seen);
+
         idle.sort();
         let mut all = Discovery {
             idle,
             mismatch,
-            ..Discovery::from_answers(&self.env, found, self.is_locked)
+            ..Discovery::from_answers(&self.env, answers, self.is_locked)
         };
-        all.runs.iter_mut().for_each(|run| run.is_attended = self.is_attended(run.id));
+        for run in &mut all.runs {
+            run.is_attended = self.is_attended(run.id);
+        }
         count_crowds(&self.env, &mut all.runs, &self.seen.lock().endpoints);
         all
     }
@@ -205,10 +211,10 @@ fn count_crowds(env: &Env, runs: &mut [FoundRun], endpoints: &[PeerInfo]) {
                 && !env.requests().of(*other).is_superseded_by(&env.requests().of(run.id))
         };
         for peer in endpoints {
-            let nodes = || peer.seats.iter().filter(|(id, _)| *id == run.id);
-            if nodes().next().is_some() {
+            let mut nodes = peer.seats.iter().filter(|(id, _)| *id == run.id).peekable();
+            if nodes.peek().is_some() {
                 run.crowd.members.push(peer.offer.unwrap_or_default());
-                let announced = nodes().filter_map(|(_, seats)| *seats).chain(run.announced_seats);
+                let announced = nodes.filter_map(|(_, seats)| *seats).chain(run.announced_seats);
                 run.announced_seats = announced.reduce(Seats::most_generous);
             } else if !peer.seats.iter().any(|(id, _)| keeps_helpers(id)) {
                 run.crowd.waiting.extend(peer.offer);
@@ -229,11 +235,15 @@ async fn keep_asking(net: Handle, own: Option<Hash>, seen: Arc<Mutex<Seen>>) {
         }
         answered.retain(|peer, _| peers.contains_key(peer));
         seen.lock().answers.retain(|peer, _| peers.contains_key(peer));
+
         let stalest = answered.iter().filter_map(|(peer, at)| Some(((*at)?, *peer))).min();
-        if let Some((_, peer)) = stalest.filter(|_| asked_again.elapsed() >= seen.lock().pause()) {
+        if let Some((_, peer)) = stalest
+            && asked_again.elapsed() >= seen.lock().pause()
+        {
             asked_again = Instant::now();
             answered.remove(&peer);
         }
+
         let standby = seen.lock().standby;
         let informants = Vec::from_iter(seen.lock().informants());
         let mut wanted_informants = STANDBY_INFORMANTS.saturating_sub(informants.len());
@@ -241,13 +251,15 @@ async fn keep_asking(net: Handle, own: Option<Hash>, seen: Arc<Mutex<Seen>>) {
         let mut peers = Vec::from_iter(peers);
         peers.sort_by_key(|(peer, _)| peer.0[0] ^ net.id().0[0]);
         for (peer, run) in peers {
-            let Some(run) = run.filter(|_| run != own && !answered.contains_key(&peer)) else {
+            let Some(run) = run else { continue };
+            if Some(run) == own || answered.contains_key(&peer) {
                 continue;
-            };
+            }
             if Some(run) == standby && !informants.contains(&peer) {
                 let Some(left) = wanted_informants.checked_sub(1) else { continue };
                 wanted_informants = left;
             }
+
             answered.insert(peer, None);
             let net = net.clone();
             let seen = Arc::clone(&seen);

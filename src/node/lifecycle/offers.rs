@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
 use ffp2p_net::{Handle, MAX_BLOB, PeerInfo, is_node_name};
-use ffp2p_proto::{BlobRef, Checkpoint, Hash, MAX_FIT_BYTES, ShardId, Span};
+use ffp2p_proto::{BlobRef, Checkpoint, Hash, MAX_FIT_BYTES, Span};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 
@@ -24,7 +24,7 @@ use crate::{
     store::kept::summary::Summary,
 };
 
-/// Runs in one listing.
+/// The most runs in one listing.
 pub(super) const MAX_LISTED: usize = 16;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -55,7 +55,7 @@ pub(crate) struct PastRun {
     pub(crate) run: Hash,
     pub(crate) network_id: Hash,
     pub(crate) name: Option<String>,
-    /// Since the run began.
+    /// The time since the run began.
     pub(crate) age_ms: u64,
     pub(crate) percent: u8,
     pub(super) has_model: bool,
@@ -78,7 +78,7 @@ pub(super) struct Manifest {
     pub(super) spec: String,
     pub(super) network_id: Hash,
     pub(super) summary: Summary,
-    /// The last of each shard.
+    /// The last checkpoint of each shard.
     pub(super) checkpoints: Vec<Checkpoint>,
     pub(super) provenance: Vec<Span>,
     /// The quick model of a tuning. It counts only if the spec does not name it.
@@ -90,7 +90,7 @@ pub(super) struct Manifest {
 pub(crate) struct Offer {
     spec: Spec,
     manifest: Manifest,
-    /// The name of a peer that has it.
+    /// The name of a peer that has the model.
     holder: String,
 }
 
@@ -100,14 +100,13 @@ impl Offer {
         let manifest: Manifest = serde_json::from_slice(bytes).ok()?;
         let spec = Spec::from_canonical(manifest.spec.as_bytes()).ok()?;
         let plan = spec.run_plan();
-        let is_final = |end: &Checkpoint| {
-            end.step == plan.steps && end.blob.size <= plan.most_bytes.min(MAX_BLOB)
-        };
         let is_valid = spec.run_id() == run
             && is_id_of(manifest.network_id, &spec)
             && manifest.summary.name.as_deref().is_none_or(is_node_name)
             && manifest.checkpoints.iter().map(|end| end.shard).eq(plan.model_shards())
-            && manifest.checkpoints.iter().all(is_final)
+            && manifest.checkpoints.iter().all(|end| {
+                end.step == plan.steps && end.blob.size <= plan.most_bytes.min(MAX_BLOB)
+            })
             && manifest.quick.is_none_or(|quick| quick.size <= MAX_FIT_BYTES);
         is_valid.then_some(Self { spec, manifest, holder: String::new() })
     }
@@ -143,7 +142,7 @@ impl Offer {
         self.assemble(env, &self.download(env, net, sink).await?, which)
     }
 
-    /// The same as checkpoints, for a store.
+    /// Fetches the model as checkpoints, for a store. `net` must have no run.
     pub(crate) async fn fetch_checkpoints(
         &self,
         env: &Env,
@@ -162,23 +161,18 @@ impl Offer {
         sink: &mut dyn EventSink,
     ) -> Result<Vec<Bytes>, JoinError> {
         let visit = Visit::to_archives(net.clone());
-        if let Some(baseline) =
-            self.spec.baseline().filter(|_| computed_baseline(env, &self.spec).is_none())
+        if let Some(baseline) = self.spec.baseline()
+            && computed_baseline(env, &self.spec).is_none()
         {
             let blob =
                 if baseline.is_late { self.manifest.quick } else { Some(blob_of(&baseline.file)) };
-            let file = download_model(
-                env,
-                &visit,
-                blob.ok_or(ModelError::NoQuickModel)?,
-                Patience::WhileOffered,
-                sink,
-            )
-            .await?;
+            let blob = blob.ok_or(ModelError::NoQuickModel)?;
+            let file = download_model(env, &visit, blob, Patience::WhileOffered, sink).await?;
             if !adopt_baseline(env, &self.spec, file) {
                 return Err(ModelError::NoQuickModel.into());
             }
         }
+
         let mut blobs = Vec::new();
         for blob in self.blobs() {
             blobs.push(download_model(env, &visit, blob, Patience::WhileOffered, sink).await?);
@@ -187,25 +181,21 @@ impl Offer {
     }
 
     fn assemble(&self, env: &Env, blobs: &[Bytes], which: Which) -> Result<Model, JoinError> {
-        let get = |shard: ShardId| blobs.get(usize::from(shard.0)).cloned();
-        Ok(Model::assemble(
-            env,
-            &self.spec,
-            self.spec.network.steps,
-            self.manifest.provenance.clone(),
-            which,
-            get,
-        )?)
+        let steps = self.spec.network.steps;
+        let provenance = self.manifest.provenance.clone();
+        Ok(Model::assemble(env, &self.spec, steps, provenance, which, |shard| {
+            blobs.get(usize::from(shard.0)).cloned()
+        })?)
     }
 }
 
 /// The answers of the archives of all connected peers. `net` must have no run.
 async fn ask_archives(net: &Handle, hash: Hash) -> impl Iterator<Item = (PeerInfo, Bytes)> {
-    let ask = |peer: PeerInfo| async move {
+    let answers = net.endpoints().await.into_iter().flatten().map(|peer| async move {
         let answer = net.fetch_index(peer.key, BlobRef { hash, size: 0 });
         Some((peer, tokio::time::timeout(ANSWER_TIMEOUT, answer).await.ok()?.ok()?))
-    };
-    join_all(net.endpoints().await.into_iter().flatten().map(ask)).await.into_iter().flatten()
+    });
+    join_all(answers).await.into_iter().flatten()
 }
 
 /// Lets the helpers that stay awake with this run's model sleep.
@@ -215,14 +205,16 @@ pub(crate) async fn send_receipt(net: &Handle, run: Hash) {
 
 /// The helpers that have declined a run, by name, with their reasons.
 pub(super) async fn refusals(net: &Handle, network_id: Hash) -> BTreeMap<String, String> {
-    let printable = |why: Bytes| {
-        let characters = why.into_iter().take(MAX_REFUSAL_BYTES).map(char::from);
-        characters.filter(|character| (' '..='~').contains(character)).collect()
-    };
     let answers = ask_archives(net, ArchiveRequest::Refusal.hash(network_id)).await;
     // A peer without an archive answers with the index of an empty file.
     let refusals = answers.filter(|(_, why)| !why.is_empty());
     refusals.map(|(peer, why)| (peer.name, printable(why))).collect()
+}
+
+/// The beginning of an untrusted refusal, in printable ASCII.
+fn printable(why: Bytes) -> String {
+    let characters = why.into_iter().take(MAX_REFUSAL_BYTES).map(char::from);
+    characters.filter(|character| (' '..='~').contains(character)).collect()
 }
 
 /// What the connected helpers have finished or stopped, the latest first.
@@ -233,9 +225,12 @@ pub(crate) async fn past_runs(net: &Handle) -> Vec<PastRun> {
             let known = all.entry(run.network_id).or_insert_with(|| run.clone());
             known.age_ms = known.age_ms.max(run.age_ms);
             known.percent = known.percent.max(run.percent);
-            known.holders.extend(run.has_model.then(|| peer.name.clone()));
+            if run.has_model {
+                known.holders.push(peer.name.clone());
+            }
         }
     }
+
     let mut all: Vec<_> = all.into_values().collect();
     all.sort_by_key(|run| run.age_ms);
     all
@@ -251,13 +246,15 @@ pub(crate) async fn find_offer(
     let offers = answers
         .filter_map(|(peer, bytes)| Some(Offer { holder: peer.name, ..Offer::read(&bytes, run)? }));
     let offers: Vec<Offer> = offers.collect();
-    let holders = |offer: &&Offer| {
-        offers
-            .iter()
-            .filter(|other| {
-                other.blobs().eq(offer.blobs()) && other.manifest.quick == offer.manifest.quick
-            })
-            .count()
-    };
-    offers.iter().max_by_key(holders).cloned()
+    offers
+        .iter()
+        .max_by_key(|offer| {
+            offers
+                .iter()
+                .filter(|other| {
+                    other.blobs().eq(offer.blobs()) && other.manifest.quick == offer.manifest.quick
+                })
+                .count()
+        })
+        .cloned()
 }

@@ -23,7 +23,7 @@ use crate::{
     store::kept::catalogue::{Catalogue, SoloJob},
 };
 
-/// The latest runs that no machine is in.
+/// How many of the latest runs that no machine is in are shown.
 const MAX_PAST: usize = 4;
 
 /// The job that is meant.
@@ -38,10 +38,10 @@ pub(crate) enum Subject {
 pub(crate) struct Overview {
     pub(crate) subject: Subject,
     pub(crate) idle_helpers: Vec<String>,
-    /// The reasons, by the helpers' names.
+    /// Why helpers have declined the run, by their names.
     pub(crate) declined: BTreeMap<String, String>,
     pub(crate) stopped_runs: Vec<String>,
-    /// All of these in words, with the other runs.
+    /// The idle and declining helpers and the other runs, in words.
     pub(crate) lines: Vec<String>,
 }
 
@@ -62,17 +62,21 @@ pub(crate) async fn overview(
     all.add_past(past_runs(lookout.net()).await);
     all.add_recorded();
     all.narrow(asked);
+
     let latest = all.iter().filter_map(|run| run.facts.asked).max();
-    let is_live = |run: &Candidate| run.live.is_some() || run.preparation.is_some();
-    let is_news = |run: &Candidate| {
-        run.past.is_some()
-            || run.stopped_at().is_some()
-            || run.is_own() && run.facts.asked == latest
-    };
-    let mut others: Vec<Candidate> =
-        all.iter().filter(|run| !is_live(run) && is_news(run)).cloned().collect();
+    let mut others: Vec<Candidate> = all
+        .iter()
+        .filter(|run| {
+            let is_news = run.past.is_some()
+                || run.stopped_at().is_some()
+                || (run.is_own() && run.facts.asked == latest);
+            !is_live(run) && is_news
+        })
+        .cloned()
+        .collect();
     others.sort_by_key(|run| *run.facts.age_ms.start());
     others.truncate(MAX_PAST);
+
     all.retain(is_live);
     others.splice(..0, all.iter().cloned());
     if all.iter().any(|run| run.is_working() && !run.facts.is_demonstration) {
@@ -85,12 +89,14 @@ pub(crate) async fn overview(
     };
     lookout.close().await;
     let chosen = chosen?;
+
     others.retain(|run| chosen.as_ref().is_none_or(|chosen| chosen.network_id != run.network_id));
     // The catalogue has these too, as runs without a node.
     others.retain(|run| {
-        is_live(run) || !run.is_working() && solo.iter().all(|job| job.run() != run.run)
+        is_live(run) || (!run.is_working() && solo.iter().all(|job| job.run() != run.run))
     });
     let mut lines: Vec<String> = others.iter().map(|run| in_words(env, run)).collect();
+
     let mut solo = solo.into_iter();
     let shared = chosen.and_then(|Candidate { live, preparation, .. }| {
         live.map(|run| Subject::Run(run.into())).or(preparation.map(Subject::Preparation))
@@ -116,13 +122,15 @@ pub(crate) async fn overview(
     Ok(Overview { subject, idle_helpers, declined, stopped_runs, lines })
 }
 
+fn is_live(run: &Candidate) -> bool {
+    run.live.is_some() || run.preparation.is_some()
+}
+
 fn in_words(env: &Env, run: &Candidate) -> String {
     if let Some(preparation) = &run.preparation {
         return preparation.in_words();
     }
     let label = run.label();
-    let is_finished =
-        || run.entry.iter().any(|entry| entry.is_finished(&Catalogue::of(env).state()));
     match (run.stopped_at(), &run.past) {
         (Some(100), _) => {
             format!("run {label} is complete, and was stopped: it is no longer served")
@@ -137,7 +145,9 @@ fn in_words(env: &Env, run: &Candidate) -> String {
         _ if run.run.is_none() && !run.is_working() => {
             format!("{label} ended before its training began; type its command again")
         }
-        _ if is_finished() => format!("run {label} is complete, and no node is in it"),
+        _ if run.entry.iter().any(|entry| entry.is_finished(&Catalogue::of(env).state())) => {
+            format!("run {label} is complete, and no node is in it")
+        }
         _ => format!("run {label} is unfinished, and no node of it answers"),
     }
 }

@@ -31,7 +31,7 @@ use crate::{
     train::sim::useful_machines,
 };
 
-/// It covers a long weekend. An older run was probably finished without this machine.
+/// The limit covers a long weekend. An older run was probably finished without this machine.
 const MAX_RESUMED_AGE_MS: u64 = 4 * 24 * 3_600_000;
 
 /// The unfinished runs that a helper can resume by itself, the latest first.
@@ -39,32 +39,38 @@ pub(super) fn interrupted_runs(env: &Env, books: &Bookkeeper, scope: &Scope) -> 
     let followed = books.followed();
     let helped = books.helped();
     let state = Catalogue::of(env).state();
-    let is_wanted = |entry: &&Entry| {
-        entry.scope.shares_store_with(scope)
+
+    let mut runs = Vec::new();
+    for entry in &helped {
+        let is_wanted = entry.scope.shares_store_with(scope)
             && followed.age_ms(entry.stamp, now_ms()) < MAX_RESUMED_AGE_MS
             && env.requests().of(entry.network_id).requesters().next().is_some()
-            && !entry.is_finished(&state)
-    };
-    let load = |entry: &Entry| {
-        let Origin { spec, store, .. } = entry.origins(&state).pop()?;
+            && !entry.is_finished(&state);
+        if !is_wanted || !has_data(env, entry) {
+            continue;
+        }
+        let Some(Origin { spec, store, .. }) = entry.origins(&state).pop() else { continue };
         quick_model::restore(env, &store, &spec);
+
         let mut summary = Summary::default();
         summary.name.clone_from(&entry.name);
-        Some(FoundRun::from_spec(spec, entry.network_id, summary))
-    };
-    let is_current = |run: &FoundRun| {
-        !followed.runs().any(|new| is_corrected(env, run, new.network_id, new.name.as_deref()))
-    };
-    let runs =
-        helped.iter().filter(is_wanted).filter(|entry| has_data(env, entry)).filter_map(load);
-    runs.filter(FoundRun::takes_helpers).filter(is_current).collect()
+        let run = FoundRun::from_spec(spec, entry.network_id, summary);
+        if run.takes_helpers()
+            && !followed
+                .runs()
+                .any(|new| is_corrected(env, &run, new.network_id, new.name.as_deref()))
+        {
+            runs.push(run);
+        }
+    }
+    runs
 }
 
 pub(super) fn has_data(env: &Env, entry: &Entry) -> bool {
     Source::of_id(&entry.data).is_some() || Cache::of(env).is_ok_and(|cache| cache.has(&entry.data))
 }
 
-/// Whether its machines have since asked for this other run, under the same name.
+/// Whether the machines of `run` have since asked for the `other` run, under the same name.
 pub(super) fn is_corrected(env: &Env, run: &FoundRun, other: Hash, name: Option<&str>) -> bool {
     run.summary.name.as_deref() == name
         && env.requests().of(run.id).is_superseded_by(&env.requests().of(other))
@@ -86,9 +92,9 @@ pub(super) fn measure_offer(pool: &Pool) -> Offer {
 /// The data that a helper has outside any run.
 #[derive(Clone, Copy)]
 pub(super) struct Holdings<'a> {
-    /// The runs that it could resume.
+    /// The runs that the helper could resume.
     pub(super) runs: &'a [FoundRun],
-    /// The set that it has fetched in advance, as a keeper.
+    /// The set that the helper has fetched in advance, as a keeper.
     pub(super) prefetched: Option<&'a str>,
 }
 
@@ -109,12 +115,14 @@ pub(super) fn run_sighting(
     };
     let useful_workers = *useful.entry(run.id).or_insert_with(|| useful_workers(spec));
     let seats = run.announced_seats.unwrap_or(Seats::assumed(useful_workers));
+
     // A machine that may have the run's only data does not queue.
     let has_asked =
         offer.is_some_and(|(machine, _)| env.requests().of(run.id).get(&machine).is_some());
     let is_stored = holdings.runs.iter().any(|stored| stored.id == run.id);
-    let is_needed = is_stored && !run.is_attended || holdings.prefetched == Some(&spec.data);
-    let own = offer.filter(|_| !has_asked && !is_needed).map(|(_, offer)| offer);
+    let is_needed = (is_stored && !run.is_attended) || holdings.prefetched == Some(&spec.data);
+    let own = if has_asked || is_needed { None } else { offer.map(|(_, offer)| offer) };
+
     Some(Sighting {
         crowd: Crowd { seats, own, ..run.crowd.clone() },
         id: run.id,
@@ -135,7 +143,7 @@ pub(super) fn preparation_sighting(env: &Env, preparation: &Preparation) -> Sigh
     empty_sighting(env, preparation.id, stage)
 }
 
-/// Of a run without workers.
+/// The sighting of a run without workers.
 pub(super) fn empty_sighting(env: &Env, id: Hash, stage: Stage) -> Sighting {
     let demand = Demand {
         requests: env.requests().of(id),

@@ -34,23 +34,23 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Stopped,
-    /// It was complete, and is no longer served.
+    /// The run was complete, and is no longer served.
     Withdrawn,
-    /// Its data were still being read.
+    /// The run's data were still being read.
     Cancelled,
-    /// It was applying a model.
+    /// The job was applying a model.
     PredictionStopped,
-    /// This many other machines have asked for it too.
+    /// This many other machines have asked for the run too.
     StillWanted(usize),
-    /// None of its machines answers, so it is marked only on this one.
+    /// None of the run's machines answers, so it is marked only on this one.
     NobodyAnswers,
-    /// Some of its machines have not left.
+    /// Some of the run's machines have not left.
     Unconfirmed,
     /// A job on this machine alone has not ended.
     Unresponsive,
 }
 
-/// Also returns the run's label.
+/// Stops the run that is meant. Returns its label, and what became of it.
 pub(crate) async fn stop_run(
     env: &Env,
     visitor: &Config,
@@ -59,21 +59,28 @@ pub(crate) async fn stop_run(
 ) -> Result<(String, Outcome), JoinError> {
     let catalogue = Catalogue::of(env);
     let solo = catalogue.solo_jobs(asked);
-    if let Some(job) = solo.first().filter(|job| catalogue.is_latest(job)) {
+    if let Some(job) = solo.first()
+        && catalogue.is_latest(job)
+    {
         return Ok((job.label(), stop_solo(&catalogue, job).await));
     }
+
     let lookout = Lookout::open(env, visitor).await?;
     let own = find_own(env, &lookout, visitor, asked).await?;
-    if let Some(job) = solo.first().filter(|_| !own.iter().any(Candidate::is_on_network)) {
+    if let Some(job) = solo.first()
+        && !own.iter().any(Candidate::is_on_network)
+    {
         lookout.close().await;
         return Ok((job.label(), stop_solo(&catalogue, job).await));
     }
+
     let chosen = own.select(asked)?.and_then(|run| Some((run.network_id?, run)));
     let (id, run) = chosen.ok_or_else(|| nothing_to_stop(&lookout.discovery()))?;
     env.requests().withdraw(id, &visitor.machine);
     for entry in catalogue.read().entries.iter().filter(|entry| entry.network_id == id) {
         catalogue.sync_requests(entry, env.requests());
     }
+
     let outcome = match env.requests().of(id).requesters().count() {
         0 if run.is_on_network() => until_left(&run, &lookout, sink).await,
         others => {
@@ -82,6 +89,7 @@ pub(crate) async fn stop_run(
             if run.is_on_network() { Outcome::StillWanted(others) } else { Outcome::NobodyAnswers }
         }
     };
+
     for other in own.iter().filter(|other| other.is_working() && other.network_id != Some(id)) {
         note(
             sink,
@@ -128,21 +136,24 @@ async fn find_own<'a>(
         own.add_recorded();
         own.narrow(asked);
         own.retain(|run| run.facts.requests.get(&me).is_some());
-        // Without its name, a second `stop` must not go on to withdraw earlier models.
-        let latest = own.iter().filter_map(|run| run.facts.asked).chain(last_prediction).max();
-        own.retain(|run| asked.is_some() || run.is_working() || run.facts.asked == latest);
-        own.retain(|run| {
-            asked.is_some()
-                || run.is_on_network()
-                || run.facts.requests.requesters().any(|key| *key == me)
-        });
+        if asked.is_none() {
+            // Without its name, a second `stop` must not go on to withdraw earlier models.
+            let latest = own.iter().filter_map(|run| run.facts.asked).chain(last_prediction).max();
+            own.retain(|run| run.is_working() || run.facts.asked == latest);
+            own.retain(|run| {
+                run.is_on_network() || run.facts.requests.requesters().any(|key| *key == me)
+            });
+        }
+
         if own.iter().any(Candidate::is_on_network) {
             own.retain(Candidate::is_on_network);
             return Ok(own);
         }
         if began.elapsed() >= SEARCH_TIMEOUT {
             // While somebody else's run is trained, an earlier one of this machine is hardly meant.
-            own.retain(|_| asked.is_some() || !around.runs.iter().any(FoundRun::is_unfinished));
+            if asked.is_none() && around.runs.iter().any(FoundRun::is_unfinished) {
+                own.retain(|_| false);
+            }
             return if locked.is_empty() {
                 Ok(own)
             } else {
@@ -176,6 +187,7 @@ async fn until_left(run: &Candidate, lookout: &Lookout, sink: &mut dyn EventSink
     while began.elapsed() < LEAVE_TIMEOUT {
         notes.update(sink, Some(format!("stopping {}", run.label())));
         sleep(2 * TICK).await;
+
         let offered =
             past_runs(lookout.net()).await.into_iter().filter(|past| !past.holders.is_empty());
         let Discovery { runs, preparing, .. } = lookout.discovery();

@@ -11,7 +11,8 @@ use crate::{
 pub(crate) const MISSING: &str =
     "that machine has stopped before its run began, or is asleep; waiting for it to return";
 
-/// `None` if it does not wait in this phase. `latest` is what it sees, and `expected` the run that was last about to begin.
+/// `None` if the machine does not wait in this phase. `latest` is what it sees, and `expected` the run that was last
+/// about to begin.
 pub(super) fn wait_in_words(
     env: &Env,
     phase: Phase,
