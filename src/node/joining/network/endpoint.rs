@@ -2,12 +2,9 @@
 //!
 //! A program that has not gone [`Online`] gets an endpoint for each node, so that it can run several networks.
 
-use std::{
-    sync::{Arc, LazyLock},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
-use ffp2p_net::{BlobSource, Config, Endpoint, RunRequests, StartError, Started};
+use ffp2p_net::{BlobSource, Config, Endpoint, StartError, Started};
 use ffp2p_proto::seats::Offer;
 use tokio::sync::Mutex;
 
