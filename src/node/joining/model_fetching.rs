@@ -65,13 +65,27 @@ pub(crate) async fn from_lan(
     let spec = &run.spec()?.clone();
     note(sink, Note::detail(format!("found run {}", spec.run_id().short())));
     fetch_baseline(env, spec, &network, Patience::WhileOffered, sink).await?;
-    let mut has_quick = baseline_file(env, spec).is_some();
+    let has_quick = baseline_file(env, spec).is_some();
     if which == Which::Quick && has_quick {
         return Ok(Model::baseline_of(env, spec)?);
     }
 
     let mut observer = Observer::join(env, spec, Role::Observer, network).await?;
     observer.expect_quick_model(spec);
+    await_model(env, run, observer, has_quick, if_unfinished, which, sink).await
+}
+
+/// Follows the run until the model is here or cannot be had, and then leaves it.
+async fn await_model(
+    env: &Env,
+    run: &mut FoundRun,
+    mut observer: Observer,
+    mut has_quick: bool,
+    if_unfinished: IfUnfinished,
+    which: Which,
+    sink: &mut dyn EventSink,
+) -> Result<Model, JoinError> {
+    let spec = &run.spec()?.clone();
     let takes_latest = if_unfinished == IfUnfinished::TakeLatest;
     let mut wait = if_unfinished == IfUnfinished::Wait;
     let mut notes = WaitReporter::default();
@@ -86,8 +100,7 @@ pub(crate) async fn from_lan(
             sink.gauge().on_training(observer.percent_done(spec, &snapshot));
         }
         // A download that has begun outlasts a gap.
-        let is_fetching = observer.report_downloads(sink);
-        wait |= is_fetching && is_trained;
+        wait |= observer.report_downloads(sink) && is_trained;
 
         has_quick = has_quick || baseline_file(env, spec).is_some();
         if which == Which::Quick && has_quick {
