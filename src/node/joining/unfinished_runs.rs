@@ -1,6 +1,6 @@
 //! The saved runs that `join` can resume when no peer trains them, as after a power cut.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use super::{candidates::Candidates, discovery::FoundRun};
 use crate::{
@@ -27,22 +27,24 @@ fn is_default(spec: &Spec) -> bool {
     is_on_digits && spec.start.is_none() && typed_settings(spec, None).is_empty()
 }
 
+fn is_resumable(run: &KeptRun) -> bool {
+    run.has_nodes()
+        && !run.in_use
+        && !run.is_complete()
+        && run.spec.is_trainable_here()
+        && !is_stopped(run)
+        && !is_default(&run.spec)
+        && !run.last_used().elapsed().is_ok_and(|age| age > MAX_AGE)
+}
+
 /// Recent unfinished runs that this machine can train, the latest first, except stopped and replaced ones and the default
-/// run. If one is this machine's latest request among them, only that.
+/// run. If one is this machine's latest request among them, only that run is returned.
 pub(crate) fn resumable_runs(env: &Env, network: &ffp2p_net::Config) -> Vec<KeptRun> {
-    let is_stale = |at: SystemTime| at.elapsed().is_ok_and(|age| age > MAX_AGE);
-    let is_resumable = |run: &KeptRun| {
-        let is_open = !run.in_use && !run.is_complete() && run.spec.is_trainable_here();
-        run.has_nodes()
-            && is_open
-            && !is_stopped(run)
-            && !is_default(&run.spec)
-            && !is_stale(run.last_used())
-    };
     let mut runs: Vec<_> = kept_runs(env).into_iter().filter(is_resumable).collect();
     let mut all = Candidates::new(env, network);
     all.add_recorded();
     runs.retain(|run| !all.is_replaced(run.id()));
+
     all.retain(|candidate| runs.iter().any(|run| Some(run.id()) == candidate.run));
     if let Ok(Some(own)) = all.select(None)
         && own.is_own()
@@ -88,19 +90,21 @@ pub(crate) fn kept_data(
     run: &KeptRun,
     read: impl FnOnce(&str) -> Result<Data, JoinError>,
 ) -> Result<Data, JoinError> {
-    let Spec { data: id, .. } = &run.spec;
-    let matches = |data: &Data| data.has_id(id) || id.starts_with(PRIVATE);
+    let data_id = &run.spec.data;
     let source = run.data();
-    let found = source.as_deref().and_then(|source| read(source).ok()).filter(matches);
-    found.ok_or_else(|| {
-        let source = source.map_or_else(String::new, |source| format!(", which was {source}"));
-        let kind = kind_of(id);
-let id =  run.id().short();
-        let kind = if kind == "private" { "folder" } else { kind };
-        JoinError::Input(format!(
-            "run {id} is kept here, but not its data set{source}: name that with --run {id} --data {kind}:PATH"
-        ))
-    })
+    match source.as_deref().map(read) {
+        Some(Ok(data)) if data.has_id(data_id) || data_id.starts_with(PRIVATE) => return Ok(data),
+        Some(Err(error)) if error.is_cancelled() => return Err(error),
+        _ => {}
+    }
+
+    let id = run.id().short();
+    let source = source.map_or_else(String::new, |source| format!(", which was {source}"));
+    let kind = kind_of(data_id);
+    let kind = if kind == "private" { "folder" } else { kind };
+    Err(JoinError::Input(format!(
+        "run {id} is kept here, but not its data set{source}: name that with --run {id} --data {kind}:PATH"
+    )))
 }
 
 #[cfg(test)]
