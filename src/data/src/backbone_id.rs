@@ -3,7 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::frame::{Frame, MAX_PHOTO_SIDE, PHOTO_SIDE};
+use crate::{
+    frame::{Frame, MAX_PHOTO_SIDE, PHOTO_SIDE},
+    key::option_key,
+};
 
 /// The file of a pretrained backbone, by its content, and the way in which it turns a photo into features.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -186,6 +189,17 @@ impl BackboneId {
     #[must_use]
     pub fn is_resnet18(&self) -> bool {
         *self == Self::resnet18()
+    }
+
+    /// Its text in the key of a cache, which never changes.
+    #[doc(hidden)]
+    pub fn key(&self) -> String {
+        let Self { file, size, side, squeezed, jpeg, architecture, beside, encoder } = self;
+        let beside = option_key(beside.as_deref().map(Self::key));
+        format!(
+            "BackboneId {{ file: {file:?}, size: {size}, side: {side:?}, squeezed: {squeezed}, jpeg: {jpeg}, \
+             architecture: {architecture:?}, beside: {beside}, encoder: {encoder:?} }}"
+        )
     }
 
     /// Whether it is well formed. Check an untrusted id before its hash becomes a file name.

@@ -67,6 +67,19 @@ impl Frame {
         3 * self.side * self.side
     }
 
+    /// Its text in the key of a cache, which never changes.
+    #[doc(hidden)]
+    pub fn key(&self) -> String {
+        let Self { side, resized, turn, is_squeezed } = self;
+        let turn = match turn {
+            Turn::First => "First",
+            Turn::Last => "Last",
+        };
+        format!(
+            "Frame {{ side: {side}, resized: {resized}, turn: {turn}, is_squeezed: {is_squeezed} }}"
+        )
+    }
+
     pub(crate) fn turns_first(self) -> bool {
         self.turn == Turn::First
     }

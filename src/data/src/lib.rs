@@ -16,6 +16,7 @@ mod fixtures;
 mod formats;
 mod frame;
 mod images;
+mod key;
 #[doc(hidden)]
 pub mod label;
 mod limits;

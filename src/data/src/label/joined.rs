@@ -68,6 +68,11 @@ impl Joining {
         filled.map(|item| composed(without_zero_fraction(item))).collect()
     }
 
+    pub(crate) fn key(self) -> String {
+        let Self { separator, is_multi_hot } = self;
+        format!("Joining {{ separator: {separator:?}, is_multi_hot: {is_multi_hot} }}")
+    }
+
     pub(crate) fn labels(self, cell: &str) -> BTreeSet<String> {
         let items = self.items(cell).into_iter();
         if !self.is_multi_hot {

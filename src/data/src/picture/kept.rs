@@ -19,10 +19,30 @@ use crate::{
 /// Raise this when decoding changes.
 const PIXEL_VERSION: u32 = 4;
 
-/// The key of what is made of the file with this name or hash.
-pub(crate) fn key(file: &[u8], product: impl std::fmt::Debug, tones: Tones) -> Key {
-    let tones = Tones { fast_decode: false, ..tones };
-    key_of(&[file, format!("{PIXEL_VERSION} {product:?} {tones:?}").as_bytes()])
+/// What a journal keeps of a file.
+#[derive(Clone, Copy)]
+pub(crate) enum Product {
+    /// Its small image.
+    Preview(Target),
+    /// All its pixels, or its block means.
+    Decoded { by_means: bool },
+    /// Its photo in one frame.
+    Framed { frame: Frame, by_means: bool },
+}
+
+impl Product {
+    /// Its key for the file with this name or hash.
+    pub(crate) fn key(self, file: &[u8], tones: Tones) -> Key {
+        let product = match self {
+            Self::Preview(Target::AsIs) => "AsIs".to_owned(),
+            Self::Preview(Target::Resized(side)) => format!("Resized({side})"),
+            Self::Preview(Target::Photo(frame)) => format!("Photo({})", frame.key()),
+            Self::Decoded { by_means } => by_means.to_string(),
+            Self::Framed { frame, by_means } => format!("({}, {by_means})", frame.key()),
+        };
+        let tones = Tones { fast_decode: false, ..tones }.key();
+        key_of(&[file, format!("{PIXEL_VERSION} {product} {tones}").as_bytes()])
+    }
 }
 
 /// A file whose decoded pixels serve several targets.
@@ -76,10 +96,14 @@ impl<'a> OpenImage<'a> {
             let by_means = original.takes_block_means(target, tones);
             if image.pixels.len() > allowance {
                 let Ok(Picture { pixels, .. }) = decoded.to_picture(target) else { continue };
-                journal.put(key(hash, (frame, by_means), tones), &(), &pixels)?;
+                journal.put(Product::Framed { frame, by_means }.key(hash, tones), &(), &pixels)?;
                 written += pixels.len();
             } else if !std::mem::replace(&mut is_stored[usize::from(by_means)], true) {
-                journal.put(key(hash, by_means, tones), &image.scale, &image.pixels)?;
+                journal.put(
+                    Product::Decoded { by_means }.key(hash, tones),
+                    &image.scale,
+                    &image.pixels,
+                )?;
                 written += image.pixels.len();
             }
         }
@@ -99,7 +123,7 @@ pub(crate) fn kept_photo(
     let by_means = original.takes_block_means(target, tones);
     let from_decoded = || {
         let Entry { description: scale, bytes: pixels, .. } =
-            journal.get(key(hash, by_means, tones))?;
+            journal.get(Product::Decoded { by_means }.key(hash, tones))?;
         let dims @ Dims { height, columns, channels } = original.dims;
         let fits = [1, BLOCK_SIDE].contains(&scale)
             && pixels.len() == height.div_ceil(scale) * columns.div_ceil(scale) * channels;
@@ -107,7 +131,9 @@ pub(crate) fn kept_photo(
             fits.then_some(Decoded { image: Raster { dims, scale, pixels }, original })?;
         Some(decoded.to_picture(target).ok()?.pixels)
     };
-    let framed = journal.get::<()>(key(hash, (frame, by_means), tones)).map(|entry| entry.bytes);
+    let framed = journal
+        .get::<()>(Product::Framed { frame, by_means }.key(hash, tones))
+        .map(|entry| entry.bytes);
     Some(framed.or_else(from_decoded)?.repeat(3 / original.dims.channels))
         .filter(|photo| photo.len() == frame.values())
 }
@@ -150,6 +176,22 @@ impl Picture {
 mod tests {
     use super::*;
     use crate::picture::{decode_for, photo, photo_pair};
+
+    #[test]
+    fn products_keep_their_keys() {
+        let frame = "Frame { side: 224, resized: 235, turn: First, is_squeezed: false }";
+        let tones = "Tones { bits: None, window: None, ground: None, fast_decode: false }";
+        for (product, text) in [
+            (Product::Preview(Target::AsIs), "AsIs".to_owned()),
+            (Product::Preview(Target::Resized(64)), "Resized(64)".to_owned()),
+            (Product::Preview(Target::Photo(Frame::TIMM)), format!("Photo({frame})")),
+            (Product::Decoded { by_means: true }, "true".to_owned()),
+            (Product::Framed { frame: Frame::TIMM, by_means: false }, format!("({frame}, false)")),
+        ] {
+            let key = product.key(b"hash", Tones { fast_decode: true, ..Tones::default() });
+            assert_eq!(key, key_of(&[b"hash", format!("4 {text} {tones}").as_bytes()]));
+        }
+    }
 
     #[test]
     fn whatever_is_kept_gives_the_bytes_of_the_file() {

@@ -7,6 +7,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::key::option_key;
+
 const WHITE: u8 = u8::MAX;
 
 /// Samples of an image that its span is measured on, at most.
@@ -64,6 +66,18 @@ impl Tones {
         let speed = if self.fast_decode { " fast" } else { "" };
         (Self { bits: None, ..self } != Self::default())
             .then(|| format!("{}{speed}", serde_json::json!([self.window, self.ground])))
+    }
+
+    /// Their text in the key of a cache, which never changes.
+    #[doc(hidden)]
+    pub fn key(&self) -> String {
+        let Self { bits, window, ground, fast_decode } = self;
+        let window = option_key(
+            window.map(|Window { low, high }| format!("Window {{ low: {low:?}, high: {high:?} }}")),
+        );
+        format!(
+            "Tones {{ bits: {bits:?}, window: {window}, ground: {ground:?}, fast_decode: {fast_decode} }}"
+        )
     }
 
     pub(crate) fn remarks(self) -> impl Iterator<Item = String> {

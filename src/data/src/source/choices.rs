@@ -15,6 +15,15 @@ pub enum DateOrder {
     MonthFirst,
 }
 
+impl DateOrder {
+    pub(crate) fn key(self) -> &'static str {
+        match self {
+            Self::DayFirst => "DayFirst",
+            Self::MonthFirst => "MonthFirst",
+        }
+    }
+}
+
 /// How the test samples of a set without a split of its own are chosen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -43,6 +52,15 @@ pub enum LabelSource {
 }
 
 impl LabelSource {
+    pub(crate) fn key(self) -> &'static str {
+        match self {
+            Self::Folders => "Folders",
+            Self::InnerFolders => "InnerFolders",
+            Self::List => "List",
+            Self::Names => "Names",
+        }
+    }
+
     pub(crate) fn are_folders(self) -> bool {
         matches!(self, Self::Folders | Self::InnerFolders)
     }
@@ -61,6 +79,17 @@ pub enum GroupBy {
     Name,
     /// A column of the table, or of the list of labels.
     Column(String),
+}
+
+impl GroupBy {
+    pub(crate) fn key(&self) -> String {
+        match self {
+            Self::None => "None".to_owned(),
+            Self::Folder => "Folder".to_owned(),
+            Self::Name => "Name".to_owned(),
+            Self::Column(name) => format!("Column({name:?})"),
+        }
+    }
 }
 
 impl From<String> for GroupBy {

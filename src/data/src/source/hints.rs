@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use super::choices::{DateOrder, GroupBy, LabelSource, SplitRule};
 use crate::{
     conventions::Details,
+    key::option_key,
     label::targets::Task,
     picture::tones::Tones,
     split::{division::record::SplitPlan, order::Fingerprint},
@@ -89,6 +90,16 @@ pub enum Rules {
 }
 
 impl Rules {
+    fn key(self) -> &'static str {
+        match self {
+            Self::V01 => "V01",
+            Self::V02 => "V02",
+            Self::V03 => "V03",
+            Self::V06 => "V06",
+            Self::Current => "Current",
+        }
+    }
+
     pub(crate) fn take_heic(self) -> bool {
         cfg!(feature = "heic") && self == Self::Current
     }
@@ -149,15 +160,20 @@ impl Hints {
             fast_decode: _,
             text: _,
         } = self;
+        let tones = option_key(tones.as_ref().map(Tones::key));
+        let rules = rules.key();
+        let labels = option_key(labels.map(LabelSource::key));
+        let group_by = option_key(group_by.as_ref().map(GroupBy::key));
+        let date_order = option_key(date_order.map(DateOrder::key));
         let rule = if split.rule == SplitRule::Stable { " stable" } else { "" };
         let task = match self.named_task() {
             None | Some(Task::Classification) => String::new(),
             Some(task) => format!(" {} {label_columns:?} {label_separator:?}", task.name()),
         };
         format!(
-            "Hints {{ label: {label:?}, classes: {classes:?}, tones: {tones:?}, rules: {rules:?}, \
-             ignored: {ignored:?}, is_detailed: {is_detailed}, are_classes: {are_classes}, labels: {labels:?}, \
-             group_by: {group_by:?}, seen: {seen:?}, date_order: {date_order:?}, \
+            "Hints {{ label: {label:?}, classes: {classes:?}, tones: {tones}, rules: {rules}, \
+             ignored: {ignored:?}, is_detailed: {is_detailed}, are_classes: {are_classes}, labels: {labels}, \
+             group_by: {group_by}, seen: {seen:?}, date_order: {date_order}, \
              unordered_dates: {unordered_dates:?}, percentages: {percentages:?} }}{rule}{task}"
         )
     }

@@ -123,6 +123,21 @@ impl Source {
         *path = std::path::absolute(&path).ok()?;
         Some(self)
     }
+
+    /// Its text in the key of a cache, which never changes.
+    #[doc(hidden)]
+    pub fn key(&self) -> String {
+        match self {
+            Self::Digits { train, test, seed } => {
+                format!("Digits {{ train: {train}, test: {test}, seed: {seed} }}")
+            }
+            Self::Mnist { dir } => format!("Mnist {{ dir: {dir:?} }}"),
+            Self::Cifar10 { dir } => format!("Cifar10 {{ dir: {dir:?} }}"),
+            Self::Folder { path } => format!("Folder {{ path: {path:?} }}"),
+            Self::Npz { file } => format!("Npz {{ file: {file:?} }}"),
+            Self::Csv { path, label } => format!("Csv {{ path: {path:?}, label: {label:?} }}"),
+        }
+    }
 }
 
 impl fmt::Display for Source {

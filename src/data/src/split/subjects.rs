@@ -36,6 +36,15 @@ pub(crate) struct ListColumn {
     pub(crate) cells: Vec<Option<String>>,
 }
 
+impl ListColumn {
+    pub(crate) fn key(&self) -> String {
+        let Self { name, is_subject, is_id, cells } = self;
+        format!(
+            "ListColumn {{ name: {name:?}, is_subject: {is_subject}, is_id: {is_id}, cells: {cells:?} }}"
+        )
+    }
+}
+
 pub(crate) struct Subjects {
     pub(super) source: GroupBy,
     /// For each row.

@@ -40,6 +40,12 @@ pub(crate) struct ListedTarget {
     pub(crate) column: String,
 }
 
+impl ListedTarget {
+    pub(crate) fn key(&self) -> String {
+        format!("ListedTarget {{ form: {}, column: {:?} }}", self.form.key(), self.column)
+    }
+}
+
 /// The samples of a set.
 pub(crate) struct Inventory {
     /// Sorted names; a label is an index into them. With a `target`, they are its different values as cells.

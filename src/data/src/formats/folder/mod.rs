@@ -24,6 +24,7 @@ use crate::{
         parquet::is_parquet_file,
         tree::{Address, FileTree},
     },
+    key::list_key,
     picture::ImageFlaw,
     set::Data,
     source::{
@@ -31,13 +32,14 @@ use crate::{
         reading::{Reading, Watch},
         remark::Remark,
     },
+    split::subjects::ListColumn,
     store::workspace::Workspace,
     text::path_from_bytes,
 };
 pub use decode::{files::file_state, holds_any_file};
 pub use image_list::ImageList;
 pub(crate) use labels::inventory;
-use listing::OnImage;
+use listing::{Inventory, OnImage};
 
 fn open_tree(path: &Path, hints: &Hints) -> Result<FileTree, DataError> {
     match embedded::Shards::find(path) {
@@ -162,17 +164,15 @@ pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<Str
         // A list can change the labels and the split of the same files.
         let labels =
             found.splits.map(|images| images.iter().map(|image| image.class).collect::<Vec<_>>());
-        let rest = (
-            labels,
-            found.classes,
-            found.prefixes,
-            found.has_test_split,
-            found.columns,
-            found.remarks.iter().map(Remark::to_string).collect::<Vec<_>>(),
+        let Inventory { classes, prefixes, has_test_split, .. } = found;
+        let columns = list_key(found.columns.iter().map(ListColumn::key));
+        let remarks = Vec::from_iter(found.remarks.iter().map(Remark::to_string));
+        let rest = format!(
+            "({labels:?}, {classes:?}, {prefixes:?}, {has_test_split}, {columns}, {remarks:?})"
         );
-        all.update(format!("{rest:?}").as_bytes());
+        all.update(rest.as_bytes());
         if let Some(target) = found.target {
-            all.update(format!("{target:?}").as_bytes());
+            all.update(target.key().as_bytes());
         }
     } else {
         add(&path.canonicalize().ok()?)?;

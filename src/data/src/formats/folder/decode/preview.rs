@@ -14,7 +14,7 @@ use crate::{
     frame::Frame,
     picture::{
         ImageFlaw, Original, Picture, Target,
-        kept::{OpenImage, key},
+        kept::{OpenImage, Product},
         tones::Tones,
     },
     set::features::FileHash,
@@ -74,7 +74,7 @@ impl Stored {
         tones: Tones,
     ) -> Option<Self> {
         let Entry { description, place, bytes } =
-            previews.get::<Description>(key(state, target, tones))?;
+            previews.get::<Description>(Product::Preview(target).key(state, tones))?;
         let picture =
             Picture { dims: description.dims, pixels: bytes, original: description.original };
         picture.is_sound().then_some(Self { hash: description.hash()?, picture, place })
@@ -148,7 +148,7 @@ impl Previewer<'_> {
             original: picture.original,
         };
         let place = self.workspace.previews.put(
-            key(&self.files.state(row), target, self.tones),
+            Product::Preview(target).key(&self.files.state(row), self.tones),
             &description,
             &picture.pixels,
         )?;
