@@ -3,6 +3,7 @@
 //! The run itself then trains, weighs a tuned model against the quick one, and evaluates.
 
 pub(crate) mod budget;
+mod cache_keys;
 mod continuing;
 pub(crate) mod cross_validation;
 #[cfg(feature = "cli")]

@@ -19,6 +19,7 @@ use self::{
     recipes::{Candidate, Choice, DefaultNetwork, Recipe},
 };
 use super::{
+    cache_keys,
     forecast::{usual_seconds_per_photo, with_blank_features},
     preparation::Pipeline,
     selection::{FitSeconds, chooses_epochs},
@@ -116,8 +117,13 @@ impl Pipeline<'_> {
         let reading_seconds = began.elapsed().as_secs_f64() - self.reader.text_seconds();
         let skipped = self.reader.record(|dry| dry.forecasts.get(&Stage::Features).copied());
         let reading_seconds = reading_seconds + skipped.flatten().unwrap_or(0.0);
-        let key = (flags(self.config), budget.time, budget.may_tune, data.sample_count());
-        let key = Hash::of(format!("{key:?}").as_bytes());
+        let key = cache_keys::choice(
+            &flags(self.config),
+            budget.time,
+            budget.may_tune,
+            data.sample_count(),
+        );
+        let key = Hash::of(key.as_bytes());
         let catalogue = budget.is_resumable.then(Catalogue::of_user);
         if let Some(choice) = catalogue.as_ref().and_then(|catalogue| catalogue.choice(key)) {
             return Ok(self.announce(&choice, "as before; a different --time chooses again"));

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 
 use self::{journals::Journals, rehearsal::Rehearsal};
 use super::{
+    cache_keys,
     forecast::{self, JobKind, SharedStages},
     request::DataRequest,
 };
@@ -151,11 +152,7 @@ impl<'a> Reader<'a> {
     }
 
     /// With a copy in the cache, a run on the pixels of image files goes on after those have changed.
-    pub(super) fn keep_for_run(
-        &self,
-        DataRequest { source, reading, hints }: &DataRequest,
-        data: &Data,
-    ) {
+    pub(super) fn keep_for_run(&self, request: &DataRequest, data: &Data) {
         // Copying a set that is larger than the memory would take a disk access for every sample.
         let most = MAX_COPIED_BYTES.min(room().unwrap_or(u64::MAX));
         let is_wanted = data.has_originals()
@@ -165,8 +162,8 @@ impl<'a> Reader<'a> {
             && let Ok(cache) = Cache::of_user()
             && !cache.has(data.id())
         {
-            let key = format!("{:?} {reading:?} {}", source.clone().anywhere(), hints.cache_key());
-            DecodedSet::new(&cache, &key, stamp_of(data)).save(data, has_unfinished_run);
+            let key = cache_keys::pixels(request);
+            DecodedSet::new(&cache, &key, cache_keys::stamp(data)).save(data, has_unfinished_run);
         }
     }
 
@@ -284,14 +281,10 @@ impl<'a> Reader<'a> {
             return Ok(forecast::with_blank_photos(images, frame));
         }
         let mut watch = self.progress.watch(Stage::Resize);
-        let kind = match storage {
-            PhotoStorage::Pixels => "photos",
-            PhotoStorage::Compact => "compact photos",
-            PhotoStorage::Jpeg => "JPEG photos",
-        };
-        let key = format!("{:?} {kind} {frame:?}", source.clone().anywhere());
+        let key = cache_keys::resized_photos(source, storage, frame);
         let cache = Cache::of_user().ok();
-        let cached = cache.as_ref().map(|cache| DecodedSet::new(cache, &key, stamp_of(images)));
+        let cached =
+            cache.as_ref().map(|cache| DecodedSet::new(cache, &key, cache_keys::stamp(images)));
         let photos = match cached.as_ref().and_then(DecodedSet::samples) {
             Some(photos) => photos,
             None => {
@@ -357,20 +350,6 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// A hash of all that the samples of these images follow from. For files, it takes no pass over the pixels.
-fn stamp_of(images: &Data) -> String {
-    let mut hasher = blake3::Hasher::new();
-    let pixels = images.files().is_empty().then(|| images.id());
-    hasher.update(
-        format!("{:?}", (pixels, images.shape(), images.names(), images.conventions().tones()))
-            .as_bytes(),
-    );
-    for split in [images.train_split(), images.test_split()] {
-        hasher.update(&split.label_bytes(images.shape().classes));
-    }
-    hasher.update(images.files().as_flattened()).finalize().to_hex().to_string()
-}
-
 /// Such a run needs its set, even after the files have changed.
 fn has_unfinished_run(data_id: &str) -> bool {
     kept_runs().iter().any(|run| run.spec.data == data_id && !run.is_complete())
@@ -394,7 +373,7 @@ mod tests {
         let cache = Cache::at(temp.path().join("cache"));
         let save = |key, grey: u8, is_needed| {
             let data = Data::from_images([1, 1, 1], (&[0, grey], &[0, 1]), (&[0], &[0])).unwrap();
-            let cached = DecodedSet::new(&cache, key, stamp_of(&data));
+            let cached = DecodedSet::new(&cache, key, cache_keys::stamp(&data));
             assert!(cached.samples().is_none() && cached.save(&data, |_| is_needed).is_some());
             assert_eq!(cached.samples().unwrap().id(), data.id());
             (fs::read_dir(cache.path().join(INDEX)).unwrap().count(), cache.list().len())
