@@ -23,7 +23,7 @@ use crate::{
     train::{
         advice::report_recipe,
         config::{RunConfig, SpecArgsError},
-        pipeline::{budget::Budget, fine_tuning::advice::sharing_note},
+        prepare::{budget::Budget, fine_tuning::advice::sharing_note},
     },
 };
 

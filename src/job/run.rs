@@ -20,7 +20,7 @@ use crate::{
     spec::{Features, Run, SIGLIP, siglip, text_description},
     train::{
         config::{RunConfig, SpecArgsError, upgrades::resume_or_prepare},
-        pipeline::{Pipeline, budget::Budget},
+        prepare::{Pipeline, budget::Budget},
     },
 };
 

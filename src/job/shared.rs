@@ -14,7 +14,7 @@ use crate::{
         },
     },
     system::context::Cancelled,
-    train::{config::RunConfig, pipeline::fine_tuning::advice::exposure_note},
+    train::{config::RunConfig, prepare::fine_tuning::advice::exposure_note},
 };
 
 impl Job {

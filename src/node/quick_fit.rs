@@ -20,7 +20,7 @@ use crate::{
     spec::Spec,
     store::{StoreError, quick_model},
     system::{context::Context, control::JobControl, pool::Pool},
-    train::pipeline::fine_tuning::{
+    train::prepare::fine_tuning::{
         advice::{baseline_note, baseline_score},
         late_fit::fit,
     },

@@ -20,7 +20,7 @@ use crate::{
     train::{
         TrainError, bench,
         config::{RunConfig, SpecArgsError},
-        pipeline::{USUAL_FEATURES, fine_tuning::cost::tuning_seconds},
+        prepare::{USUAL_FEATURES, fine_tuning::cost::tuning_seconds},
     },
 };
 

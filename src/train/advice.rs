@@ -3,7 +3,7 @@
 use super::{
     bench,
     config::RunConfig,
-    pipeline::{
+    prepare::{
         fine_tuning::{advice::duration_note, cost::lora_seconds},
         selection,
     },

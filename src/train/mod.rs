@@ -11,7 +11,7 @@ pub mod diverged;
 #[cfg(feature = "net")]
 pub(crate) mod memory;
 #[cfg(feature = "net")]
-pub(crate) mod pipeline;
+pub(crate) mod prepare;
 pub(crate) mod random_starts;
 pub mod schedule;
 pub mod sequential;

@@ -27,7 +27,7 @@ use crate::{
             RunConfig,
             run_inputs::{local_data, with_local_start_model},
         },
-        pipeline,
+        prepare,
     },
 };
 
@@ -164,7 +164,7 @@ fn own_data(
         let mut with = |test_share| {
             let reading = Reading { test_share, ..given.reading.clone() };
             with_backbone(Supply::on(network, may_download), sink, |sink| {
-                pipeline::read_for(spec, &source, reading.clone(), sink)
+                prepare::read_for(spec, &source, reading.clone(), sink)
             })
         };
         let first = with(given.reading.test_share);

@@ -12,7 +12,7 @@ use crate::{
     },
     spec::SampleForm,
     system::pool::Pool,
-    train::pipeline::cross_validation::{CrossValidation, judge_folds},
+    train::prepare::cross_validation::{CrossValidation, judge_folds},
 };
 
 /// With fewer contributors, leaving one out leaves too little to learn from.

@@ -23,7 +23,7 @@ use crate::{
     data::{FileHash, Reading},
     events::{EventSink, Stage, progress::Progress},
     model::{Explanation, Model},
-    train::pipeline,
+    train::prepare,
 };
 
 const FILE: &str = "review.json";
@@ -164,7 +164,7 @@ impl Project {
     /// The training photos that are most like the explained one, as far as they can be read. Only a quick model can tell.
     pub(crate) fn nearest_photos(&self, model: &Model, explanation: &Explanation) -> Vec<String> {
         let read =
-            |spec| pipeline::read_for(&spec, &self.source(), Reading::default(), &mut |_: &_| ());
+            |spec| prepare::read_for(&spec, &self.source(), Reading::default(), &mut |_: &_| ());
         let Some(Ok(data)) = model.quick_spec().map(read) else { return Vec::new() };
         let photos = self.hashed_photos();
         let name = |sample: usize| {
@@ -193,7 +193,7 @@ impl Project {
         let marks = self.marks();
         let path = self.path().join(FILE);
         let data =
-            pipeline::read_for(&model.spec, &self.source(), Reading::default(), &mut |_: &_| ())?;
+            prepare::read_for(&model.spec, &self.source(), Reading::default(), &mut |_: &_| ())?;
         let id = |folder: &String| {
             marks.iter().find(|mark| mark.folder == *folder).map(|mark| mark.id.clone())
         };

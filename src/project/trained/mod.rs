@@ -24,7 +24,7 @@ use super::{
     error::{ProjectError, failed, refused},
     folder::Project,
 };
-use crate::{data::Reading, model::Model, system::context::Context, train::pipeline};
+use crate::{data::Reading, model::Model, system::context::Context, train::prepare};
 
 const FILE: &str = "trained.json";
 
@@ -183,8 +183,7 @@ impl Project {
     fn presumed_examples(&self, model: &Model) -> Examples {
         let spec = &model.spec;
         let fits = if self.has_table() {
-            let data =
-                pipeline::read_for(spec, &self.source(), Reading::default(), &mut |_: &_| ());
+            let data = prepare::read_for(spec, &self.source(), Reading::default(), &mut |_: &_| ());
             data.is_ok_and(|data| data.has_id(&spec.data))
         } else {
             // Reading the photos would take too long, so only names are compared.

@@ -14,8 +14,8 @@ use crate::{
     spec::{DefaultsVersion, Placement, Run, Spec, shape_of},
     store::{Disk, Origin, StateDir, is_earlier_format, kept::opening::NONE, quick_model},
     train::{
-        pipeline,
-        pipeline::{DataRequest, Reader},
+        prepare,
+        prepare::{DataRequest, Reader},
     },
 };
 
@@ -171,7 +171,7 @@ fn begun_on_refused_files(
 ) -> Option<Run> {
     let source = config.source().ok()?;
     let spec = unfinished.first()?.spec.clone();
-    let data = pipeline::read_for(&spec, &source, config.reading.clone(), sink);
+    let data = prepare::read_for(&spec, &source, config.reading.clone(), sink);
     with_local_start_model(Run::of(spec, data.ok()?).ok()?, config.init.as_deref()).ok()
 }
 
@@ -215,7 +215,7 @@ fn resume_chosen_run(
 
 /// Records the flags with the run, so that they find it again under other defaults, and its training samples.
 pub(crate) fn record_start(disk: Option<&Disk>, config: &RunConfig, run: &Run) {
-    pipeline::record_seen(run);
+    prepare::record_seen(run);
     if let Some(Err(error)) = disk.map(|disk| Origin::record(disk, &flags(config))) {
         tracing::debug!(%error, "the flags of the run are not recorded");
     }
@@ -320,7 +320,7 @@ pub(crate) fn on_given_data(
     let as_read = Run::of(spec.clone(), fresh.data.clone()).ok().filter(|_| may_fit);
     let run = as_read.or_else(|| {
         let source = config.data.as_ref()?.parse().ok()?;
-        let data = pipeline::read_for(spec, &source, config.reading.clone(), sink);
+        let data = prepare::read_for(spec, &source, config.reading.clone(), sink);
         Run::of(spec.clone(), data.ok()?).ok()
     })?;
     with_local_start_model(run, config.init.as_deref()).ok()
@@ -352,7 +352,7 @@ fn legacy_run(
         && (old.has_samples_of(new) || !old.table.is_empty())
     {
         let source = config.data.as_ref()?.parse().ok()?;
-        pipeline::read_for(&spec, &source, config.reading.clone(), sink).ok()?
+        prepare::read_for(&spec, &source, config.reading.clone(), sink).ok()?
     } else {
         return None;
     };

@@ -12,7 +12,7 @@ use super::shared::{
     dry_run,
     error::CommandError,
 };
-use crate::{app::cli::JoinArgs, train::pipeline::budget::Budget};
+use crate::{app::cli::JoinArgs, train::prepare::budget::Budget};
 
 pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
     if args.node.output.dry_run {

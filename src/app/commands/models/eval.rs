@@ -38,7 +38,7 @@ use crate::{
     spec::{Classifier, Spec},
     system::pool::Pool,
     text::shown_path,
-    train::pipeline::{DataRequest, Reader},
+    train::prepare::{DataRequest, Reader},
 };
 
 const ALL_SEEN: &str = "the model was trained on all of these samples or on related ones, so any accuracy would be \

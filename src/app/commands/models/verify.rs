@@ -24,7 +24,7 @@ use crate::{
     train::{
         TrainOptions,
         config::run_inputs::{local_data, with_local_start_model},
-        pipeline::{DataRequest, Reader, fine_tuning::late_fit::refit_quick_model},
+        prepare::{DataRequest, Reader, fine_tuning::late_fit::refit_quick_model},
         train_and_store,
     },
 };

@@ -10,7 +10,7 @@ use crate::{
         Model, WrongAnswer,
         report::mistakes::{NamedMistake, PhotoPaths, TableRow},
     },
-    train::pipeline::{
+    train::prepare::{
         DataRequest, Reader,
         cross_validation::{CrossValidation, JudgedPhoto, judge_folds},
     },

@@ -28,7 +28,7 @@ use crate::{
     },
     store::kept::catalogue::Catalogue,
     text::shown_path,
-    train::pipeline::fine_tuning::advice::leaving_note,
+    train::prepare::fine_tuning::advice::leaving_note,
 };
 
 const PHOTO_FLAG: &str = "--share-photos";

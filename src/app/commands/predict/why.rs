@@ -15,7 +15,7 @@ use crate::{
     model::{Explanation, Model, bulk::read_photo, report::mistakes::PhotoPaths},
     system::pool::Pool,
     text::shown_path,
-    train::pipeline,
+    train::prepare,
 };
 
 pub(super) fn explain(
@@ -66,7 +66,7 @@ fn name_nearest(
         view::remark("only a quick model can name similar photos; --data is not used");
         return Ok(());
     };
-    let data = pipeline::read_for(&spec, source, Reading::default(), &mut |_: &_| ())?;
+    let data = prepare::read_for(&spec, source, Reading::default(), &mut |_: &_| ())?;
     let paths = PhotoPaths::of(source);
     for sample in explanation.nearest(&data, Explanation::NEAREST) {
         let class = &data.names()[usize::from(data.train_split().labels()[sample])];

@@ -18,7 +18,7 @@ use crate::{
     node::joining::backbone::{Supply, load_backbone, with_backbone},
     spec::{Run, Spec},
     train::{
-        advice::pixel_note, config::SpecFlags, pipeline::dry_run::rehearse_tuning, sim::QuickModel,
+        advice::pixel_note, config::SpecFlags, prepare::dry_run::rehearse_tuning, sim::QuickModel,
     },
 };
 

@@ -16,7 +16,7 @@ use crate::{
     job::{Job, check_out},
     model::Which,
     text::{duration, megabytes, shown, thousands},
-    train::pipeline::{budget::Budget, dry_run::dry_run},
+    train::prepare::{budget::Budget, dry_run::dry_run},
 };
 
 /// That of the labels, in a pipe.

@@ -19,7 +19,7 @@ use crate::{
     train::{
         advice::machine_limit,
         config::RunConfig,
-        pipeline::fine_tuning::advice::{Verdict, baseline_note, baseline_score},
+        prepare::fine_tuning::advice::{Verdict, baseline_note, baseline_score},
     },
 };
 

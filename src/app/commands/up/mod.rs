@@ -39,7 +39,7 @@ use crate::{
     train::{
         advice::report_duration,
         config::repeated::{entry_for, notes_on_earlier_run},
-        pipeline::fine_tuning::advice::exposure_note,
+        prepare::fine_tuning::advice::exposure_note,
     },
 };
 use event_merger::EventMerger;

@@ -26,7 +26,7 @@ use crate::{
         kept::{listing::kept_runs, summary::Summary},
     },
     system::pool::Pool,
-    train::pipeline::fine_tuning::advice::{GOOD_ENOUGH, offer},
+    train::prepare::fine_tuning::advice::{GOOD_ENOUGH, offer},
 };
 
 const SIGLIP_DOWNLOAD: &str = "SigLIP (372 MB, Apache 2.0)";

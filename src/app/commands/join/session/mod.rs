@@ -52,7 +52,7 @@ use crate::{
     train::{
         advice::report_duration,
         config::{RunConfig, SpecArgsError},
-        pipeline::fine_tuning::advice::exposure_note,
+        prepare::fine_tuning::advice::exposure_note,
     },
 };
 

@@ -21,7 +21,7 @@ use crate::{
     train::{
         config::SpecArgsError,
         memory::needed_alone,
-        pipeline::{preparation::Pipeline, selection::calibrate, trial::StageWatch},
+        prepare::{preparation::Pipeline, selection::calibrate, trial::StageWatch},
     },
 };
 

@@ -12,7 +12,7 @@ use crate::{
     train::{
         TrainOptions,
         config::RunConfig,
-        pipeline::{forecast::sample_count, preparation::Pipeline},
+        prepare::{forecast::sample_count, preparation::Pipeline},
         sim::{EFFICIENCY, likely_speed_up},
         train,
     },

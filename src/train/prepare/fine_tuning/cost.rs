@@ -8,7 +8,7 @@ use crate::{
     model::OodDetector,
     spec::{Run, Spec, pretrained_of, tuning_effort},
     system::pool::Pool,
-    train::pipeline::{forecast::macs, reader::Reader},
+    train::prepare::{forecast::macs, reader::Reader},
 };
 
 /// Tuning and scoring, in frozen forward passes per photo and epoch. Those of a ResNet use floats.

@@ -6,7 +6,7 @@ use crate::{
     cache::seen,
     data::{Data, Hints, Overlap, PRIVATE, Reading, Remark, SeenSamples, Source, SplitPlan},
     spec::{Spec, has_listed_samples},
-    train::pipeline::{DataRequest, Reader},
+    train::prepare::{DataRequest, Reader},
 };
 
 const ALL_SEEN: &str =

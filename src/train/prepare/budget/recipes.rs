@@ -11,7 +11,7 @@ use crate::{
         Features, SIGLIP, Spec, SpecBuilder, has_imported_encoder, nearest_side, pretrained_of,
         resolution_of, siglip, tuning_epochs, tuning_side,
     },
-    train::{config::RunConfig, pipeline::forecast::with_blank_photos},
+    train::{config::RunConfig, prepare::forecast::with_blank_photos},
 };
 
 /// A long tuning has this many times the usual epochs.

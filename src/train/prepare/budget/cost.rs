@@ -17,7 +17,7 @@ use crate::{
     system::pool::Pool,
     train::{
         memory::least_for_tuning,
-        pipeline::{
+        prepare::{
             fine_tuning::cost::{SCORING_PASSES, passes},
             forecast::{macs, sample_count},
             framing::PROBED_PHOTOS,
@@ -221,7 +221,7 @@ mod tests {
         spec::{Spec, SpecBuilder},
         train::{
             config::RunConfig,
-            pipeline::budget::recipes::{DefaultNetwork, Recipe},
+            prepare::budget::recipes::{DefaultNetwork, Recipe},
         },
     };
 

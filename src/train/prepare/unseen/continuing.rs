@@ -6,7 +6,7 @@ use crate::{
     cache::seen,
     data::{Data, Source, SplitPlan, SplitRule},
     spec::{Spec, has_listed_samples},
-    train::pipeline::{DataRequest, Pipeline},
+    train::prepare::{DataRequest, Pipeline},
 };
 
 impl Pipeline<'_> {

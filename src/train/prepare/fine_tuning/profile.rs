@@ -7,7 +7,7 @@ use crate::{
     model::OodDetector,
     spec::{Problem, Run, SpecError, nearest_side, pretrained_of},
     system::pool::Pool,
-    train::{config::SpecArgsError, pipeline::preparation::Pipeline},
+    train::{config::SpecArgsError, prepare::preparation::Pipeline},
 };
 
 fn profiled_by(weights: &BackboneId) -> BackboneId {

@@ -37,7 +37,7 @@ mod tests {
         spec::Spec,
         train::{
             config::RunConfig,
-            pipeline::budget::recipes::{DefaultNetwork, Recipe},
+            prepare::budget::recipes::{DefaultNetwork, Recipe},
         },
     };
 

@@ -4,7 +4,7 @@ use super::{Budget, Obtain, Plan, cost::Costs};
 use crate::{
     backbone::HelperSpeed,
     text::duration,
-    train::{config::SpecArgsError, pipeline::preparation::Pipeline},
+    train::{config::SpecArgsError, prepare::preparation::Pipeline},
 };
 
 /// The machines of an office, a classroom and a floor.

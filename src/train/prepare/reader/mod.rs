@@ -364,7 +364,7 @@ mod tests {
         cache::files::INDEX,
         data::{Hints, Rules},
         spec::Spec,
-        train::pipeline::read_for,
+        train::prepare::read_for,
     };
 
     #[test]

@@ -15,7 +15,7 @@ use crate::{
     system::pool::Pool,
     train::{
         config::SpecArgsError,
-        pipeline::{
+        prepare::{
             cross_validation,
             preparation::Pipeline,
             trial::{StageWatch, TrainingFold, fit_network},
