@@ -12,7 +12,7 @@ use crate::{
         Announcement, JoinError, Network,
         description::preparation::{announcement, sharing_announcement},
         features::PhotoOwner,
-        joining::{backbone::Supply, network::defaults::as_visitor},
+        joining::{backbone::NetworkSource, network::defaults::as_visitor},
     },
     spec::Run,
     store::kept::{
@@ -119,7 +119,7 @@ impl Job {
         });
 
         let visitor = mode.visitor();
-        let supply = Supply {
+        let supply = NetworkSource {
             network: visitor.as_ref(),
             usual_network: self.usual_network,
             may_download: self.may_download.unwrap_or(|_| false),

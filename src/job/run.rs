@@ -15,7 +15,7 @@ use crate::{
     },
     node::{
         JoinError,
-        joining::backbone::{Supply, get_backbone, get_named},
+        joining::backbone::{NetworkSource, get_backbone, get_named},
     },
     spec::{Features, Run, SIGLIP, siglip, text_description},
     train::{
@@ -31,7 +31,7 @@ pub(super) fn prepare_run(
     budget: Option<Budget>,
     store: Option<&Path>,
     chosen: Option<&str>,
-    supply: Supply<'_>,
+    supply: NetworkSource<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<(RunConfig, Run), JoinError> {
     let given = given.with_target_in_data()?;
@@ -58,11 +58,11 @@ fn fit_to_budget(
     given: RunConfig,
     notes: &DataNotes,
     budget: Option<Budget>,
-    supply: Supply<'_>,
+    supply: NetworkSource<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<RunConfig, JoinError> {
     let Some(budget) = budget else { return Ok(given) };
-    let supply = Supply { is_users_choice: true, ..supply };
+    let supply = NetworkSource { is_users_choice: true, ..supply };
     let obtain = |features: &Features, sink: &mut dyn EventSink| {
         unpinned_names(features).iter().try_for_each(|name| get_named(name, supply, sink))?;
         let weights = resolve(features, Fallback::Refused).map_err(|error| error.to_string())?;
@@ -89,7 +89,7 @@ fn prepare_or_resume(
     store: Option<&Path>,
     chosen: Option<&str>,
     notes: Option<&DataNotes>,
-    supply: Supply<'_>,
+    supply: NetworkSource<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<Run, JoinError> {
     let prepare = |given: &RunConfig, sink: &mut dyn EventSink| {
@@ -103,10 +103,10 @@ fn prepare_or_resume(
 pub(crate) fn prepare_with_best_weights(
     given: &RunConfig,
     notes: Option<&DataNotes>,
-    supply: Supply<'_>,
+    supply: NetworkSource<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<Run, JoinError> {
-    let supply = Supply { is_users_choice: true, ..supply };
+    let supply = NetworkSource { is_users_choice: true, ..supply };
     get_all_named(given, supply, sink)?;
     let failure = OnceCell::new();
     let tried_stronger = OnceCell::new();
@@ -182,7 +182,7 @@ fn pass_on(id: &BackboneId, why: &FetchError) -> Result<(), FeaturesError> {
 /// For the stronger default, without which the run takes the usual pair.
 fn get_if_possible(
     id: &BackboneId,
-    supply: Supply<'_>,
+    supply: NetworkSource<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<(), FetchError> {
     let Err(why) = get_backbone(id, supply.for_optional(), sink) else { return Ok(()) };
@@ -200,7 +200,7 @@ fn get_if_possible(
 
 fn get_all_named(
     given: &RunConfig,
-    supply: Supply<'_>,
+    supply: NetworkSource<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<(), SpecArgsError> {
     for name in given.settings.features.iter().flat_map(unpinned_names) {

@@ -32,7 +32,7 @@ use crate::{
         JoinError, NodeError,
         description::Invitation,
         joining::{
-            backbone::{Supply, with_backbone},
+            backbone::{NetworkSource, with_backbone},
             discovery::FoundRun,
             loading::load_run,
             network::{defaults::as_visitor, endpoint::start_node},
@@ -374,7 +374,7 @@ impl Member {
             fetch_weights(&self.invitation.as_member(), &missing, &visitor, Patience::Short, sink)
                 .await;
         }
-        let supply = Supply::on(&visitor, self.may_download);
+        let supply = NetworkSource::on(&visitor, self.may_download);
         match with_backbone(supply, sink, |sink| photos.upload(host_state, sink)) {
             Ok(None) => {}
             Ok(Some((blob, remarks))) => {

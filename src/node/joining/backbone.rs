@@ -36,7 +36,7 @@ const MAX_RUNS: usize = 3;
 
 /// Where a missing backbone and its features may come from.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Supply<'a> {
+pub(crate) struct NetworkSource<'a> {
     /// The network on which peers are searched.
     pub(crate) network: Option<&'a Config>,
     /// Makes one if there is none, which is rarely needed.
@@ -49,7 +49,7 @@ pub(crate) struct Supply<'a> {
     pub(crate) is_users_choice: bool,
 }
 
-impl<'a> Supply<'a> {
+impl<'a> NetworkSource<'a> {
     pub(crate) fn on(network: &'a Config, may_download: fn(&str) -> bool) -> Self {
         Self {
             network: Some(network),
@@ -72,7 +72,7 @@ impl<'a> Supply<'a> {
 /// Makes sure that the backbone of a model is here, if it has one.
 pub(crate) fn load_backbone(
     spec: &Spec,
-    supply: Supply<'_>,
+    supply: NetworkSource<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<(), JoinError> {
     let load = |_: &mut dyn EventSink| {
@@ -84,7 +84,7 @@ pub(crate) fn load_backbone(
 
 /// Runs `work`; if it lacks a backbone, gets that and runs it again.
 pub(crate) fn with_backbone<T, E: Into<JoinError>>(
-    supply: Supply<'_>,
+    supply: NetworkSource<'_>,
     sink: &mut dyn EventSink,
     mut work: impl FnMut(&mut dyn EventSink) -> Result<T, E>,
 ) -> Result<T, JoinError> {
@@ -103,7 +103,7 @@ pub(crate) fn with_backbone<T, E: Into<JoinError>>(
 /// Puts the backbone into the cache. An error completes the sentence of [`JoinError::NoBackbone`].
 pub(crate) fn get_backbone(
     id: &BackboneId,
-    supply: Supply<'_>,
+    supply: NetworkSource<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<(), FetchError> {
     let hub = Hub::of_user();
@@ -148,7 +148,7 @@ pub(crate) fn get_backbone(
 /// Puts a repository into the cache for the first time. No peer can help, because its hash is not known yet.
 pub(crate) fn get_named(
     name: &HubName,
-    supply: Supply<'_>,
+    supply: NetworkSource<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<(), FetchError> {
     let hub = Hub::of_user();
@@ -163,7 +163,7 @@ fn download_encoder(
     hub: &Hub,
     name: &HubName,
     expected: Option<&BackboneId>,
-    supply: Supply<'_>,
+    supply: NetworkSource<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<(), FetchError> {
     let advice = if expected.is_some() { "" } else { "; name a folder with its files instead" };
@@ -186,13 +186,13 @@ fn allowed_host(hub: &Hub) -> Result<String, String> {
     }
 }
 
-fn ask(supply: Supply<'_>, what: &str) -> Result<(), String> {
+fn ask(supply: NetworkSource<'_>, what: &str) -> Result<(), String> {
     if (supply.may_download)(what) { Ok(()) } else { Err("its download was declined".to_owned()) }
 }
 
 fn from_peers(
     id: &BackboneId,
-    supply: Supply<'_>,
+    supply: NetworkSource<'_>,
     runs: &mut Option<Vec<FoundRun>>,
     sink: &mut dyn EventSink,
 ) -> Option<Bytes> {
@@ -221,7 +221,7 @@ fn from_peers(
 fn from_hub(
     hub: &Hub,
     files: &[HubFile],
-    supply: Supply<'_>,
+    supply: NetworkSource<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<(), FetchError> {
     let host = allowed_host(hub)?;

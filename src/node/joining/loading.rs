@@ -3,7 +3,7 @@
 use std::{path::Path, sync::Arc};
 
 use super::{
-    backbone::{Supply, load_backbone, with_backbone},
+    backbone::{NetworkSource, load_backbone, with_backbone},
     discovery::FoundRun,
     model_fetching::fetch_baseline,
     unfinished_runs::{kept_data, kept_test_shares},
@@ -86,7 +86,7 @@ pub(crate) async fn load_run(
             )
             .await;
         }
-        load_backbone(&spec, Supply::on(network, may_download), sink)?;
+        load_backbone(&spec, NetworkSource::on(network, may_download), sink)?;
     }
     let info = run_info(&spec, network, None, None);
     let data = match (own_data(&found, given, kept, network, may_download, sink)?, arrival) {
@@ -163,7 +163,7 @@ fn own_data(
         let source: Source = own.parse()?;
         let mut with = |test_share| {
             let reading = Reading { test_share, ..given.reading.clone() };
-            with_backbone(Supply::on(network, may_download), sink, |sink| {
+            with_backbone(NetworkSource::on(network, may_download), sink, |sink| {
                 prepare::read_for(spec, &source, reading.clone(), sink)
             })
         };

@@ -15,7 +15,7 @@ use crate::{
     events::{Event, EventSink, notes::note},
     job::prepare_with_best_weights,
     model::Model,
-    node::joining::backbone::{Supply, load_backbone, with_backbone},
+    node::joining::backbone::{NetworkSource, load_backbone, with_backbone},
     spec::{Run, Spec},
     train::{
         advice::pixel_note, config::SpecFlags, prepare::dry_run::rehearse_tuning, sim::QuickModel,
@@ -26,8 +26,8 @@ pub(super) fn usual_network() -> Option<Config> {
     NetworkArgs { swarm: Config::default().swarm, ..NetworkArgs::default() }.visitor().ok()
 }
 
-pub(crate) fn supply(network: Option<&Config>) -> Supply<'_> {
-    Supply { network, usual_network, may_download, team: None, is_users_choice: false }
+pub(crate) fn supply(network: Option<&Config>) -> NetworkSource<'_> {
+    NetworkSource { network, usual_network, may_download, team: None, is_users_choice: false }
 }
 
 /// The run that the flags describe, for a command that only measures it. Notes go to standard error.
@@ -64,7 +64,7 @@ pub(crate) fn require_backbone(
 
 /// The same for a model file that the user has named.
 pub(crate) fn require_backbone_of_file(model: &Model) -> Result<(), CommandError> {
-    let supply = Supply { is_users_choice: true, ..supply(None) };
+    let supply = NetworkSource { is_users_choice: true, ..supply(None) };
     Ok(model.specs().try_for_each(|spec| load_backbone(&spec, supply, &mut to_stderr))?)
 }
 

@@ -34,7 +34,7 @@ use crate::{
     model::Model,
     node::{
         Network,
-        joining::backbone::{Supply, load_backbone},
+        joining::backbone::{NetworkSource, load_backbone},
     },
     project::{Project, Projects},
     system::naming::random_text,
@@ -205,7 +205,7 @@ impl Session {
         for spec in model.specs() {
             load_backbone(
                 &spec,
-                Supply::on(&self.host.visitor, self.host.may_download),
+                NetworkSource::on(&self.host.visitor, self.host.may_download),
                 &mut |_: &_| (),
             )?;
         }
