@@ -54,6 +54,7 @@
 pub mod app;
 pub mod backbone;
 pub mod cache;
+mod compat;
 mod deprecated;
 pub mod events;
 #[cfg(any(test, fuzzing))]

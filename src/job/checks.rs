@@ -39,6 +39,7 @@ impl Job {
         FileKind::of(path).check_task(task).map_err(|error| unfit_out(path, error))
     }
 
+    /// Refuses `--share-photos` and `--share-texts` where there is nothing for helpers to compute.
     pub(crate) fn check_sharing(&self) -> Result<(), JoinError> {
         let is_new_model = self.config.init.is_none() && !self.config.settings.is_federated();
         if self.shares_photos && (self.config.data.is_none() || !is_new_model) {

@@ -5,6 +5,7 @@
 mod alone;
 mod checks;
 mod error;
+mod networks;
 mod options;
 mod preparation;
 mod run;

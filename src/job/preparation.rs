@@ -1,4 +1,4 @@
-//! The steps of every job before its run: a place in the catalogue, the announcement, the pipeline, checks and notes.
+//! The steps of every job before its run: a place in the catalogue, the announcement, the stages, checks and notes.
 
 use std::{path::Path, sync::Arc, time::Instant};
 
@@ -32,11 +32,11 @@ use crate::{
 pub(crate) enum Mode<'a> {
     /// This process, without a node.
     Alone,
-    /// The same for a project, whose runs no command lists. Peers are only asked for a pretrained network.
+    /// This process, for a project, whose runs no command lists. Peers are only asked for a pretrained network.
     Project(&'a Network),
     /// A node of this process.
     Node(&'a Network),
-    /// The same for the default run, which nobody has asked for.
+    /// A node of this process for the default run, which nobody has asked for.
     Demonstration(&'a Network),
     /// The processes that `up` starts. Each prepares the job again, from the cache.
     Children(&'a Network),
@@ -87,6 +87,7 @@ impl Job {
         self.check_sharing()?;
         self.check_format()?;
         let _working = Working::new();
+
         let store = self.store.as_deref();
         let has_children = matches!(mode, Mode::Children(_));
         let name = self.name.clone().or_else(|| self.config.run_name().filter(|_| !has_children));
@@ -98,28 +99,15 @@ impl Job {
         };
         let ticket = is_listed.then(|| Catalogue::of_user().begin(name.clone(), scope.clone()));
         let owner = self.invite_helpers(mode, sink);
-        let announcement = mode.network().filter(|_| is_listed).map(|network| {
-            let info = match owner {
-                Some(_) => sharing_announcement(name.clone(), self.shares_texts),
-                None => announcement(name.clone(), self.config.data.as_deref()),
-            };
-            let started = Announcement::start(
-                network,
-                info,
-                ticket.as_ref().map(Ticket::stamp),
-                owner.clone(),
-                sink.gauge(),
-            );
-            let exit = self.on_withdrawal;
-            let control = Context::current().control().clone();
-            started.on_withdrawal(move || match exit {
-                Some(exit) => exit(),
-                None => control.cancel(),
-            })
-        });
+        let announcement = match mode.network() {
+            Some(network) if is_listed => {
+                Some(self.announce(network, name.clone(), ticket.as_ref(), owner.clone(), sink))
+            }
+            _ => None,
+        };
 
         let visitor = mode.visitor();
-        let supply = NetworkSource {
+        let source = NetworkSource {
             network: visitor.as_ref(),
             usual_network: self.usual_network,
             may_download: self.may_download.unwrap_or(|_| false),
@@ -128,8 +116,10 @@ impl Job {
         };
         let budget = self.budget(matches!(mode, Mode::Alone));
         let (config, run) =
-            prepare_run(self.config.clone(), budget, store, self.chosen.as_deref(), supply, sink)?;
-        owner.iter().for_each(|owner| owner.report(sink));
+            prepare_run(self.config.clone(), budget, store, self.chosen.as_deref(), source, sink)?;
+        if let Some(owner) = &owner {
+            owner.report(sink);
+        }
 
         if mode.network().is_some() {
             run.spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(SpecArgsError::Spec)?;
@@ -141,7 +131,7 @@ impl Job {
         Ok(PreparedJob { config, run, name, scope, ticket, announcement })
     }
 
-    /// It begins now. A tuning sends photos to peers, so it is chosen only if there are none, or they may have them.
+    /// The budget of `--time`, which begins now. A tuning sends photos to peers, so it is chosen only if there are none, or they may have them.
     pub(crate) fn budget(&self, is_alone: bool) -> Option<Budget> {
         Some(Budget {
             time: self.time?,
@@ -154,7 +144,31 @@ impl Job {
         })
     }
 
-    /// `None` if this machine computes all features.
+    /// Tells the network of the job while it is prepared. A withdrawal from there ends it.
+    fn announce(
+        &self,
+        network: &Network,
+        name: Option<String>,
+        ticket: Option<&Ticket>,
+        owner: Option<Arc<PhotoOwner>>,
+        sink: &mut dyn EventSink,
+    ) -> Announcement {
+        let info = match owner {
+            Some(_) => sharing_announcement(name, self.shares_texts),
+            None => announcement(name, self.config.data.as_deref()),
+        };
+        let started =
+            Announcement::start(network, info, ticket.map(Ticket::stamp), owner, sink.gauge());
+
+        let exit = self.on_withdrawal;
+        let control = Context::current().control().clone();
+        started.on_withdrawal(move || match exit {
+            Some(exit) => exit(),
+            None => control.cancel(),
+        })
+    }
+
+    /// Opens the features to helpers; `None` if this machine computes them all.
     fn invite_helpers(&self, mode: Mode<'_>, sink: &mut dyn EventSink) -> Option<Arc<PhotoOwner>> {
         let Mode::Node(network) = mode else { return None };
         if !self.shares_features() {

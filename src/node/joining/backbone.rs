@@ -2,7 +2,7 @@
 //!
 //! Rule: the user is told what is downloaded, and may refuse. The hub is never asked for a name that a peer supplied.
 
-use std::panic::resume_unwind;
+use std::{panic::resume_unwind, thread};
 
 use bytes::Bytes;
 use ffp2p_net::Config;
@@ -20,6 +20,7 @@ use crate::{
     },
     cache::models::keep_model,
     data::BackboneId,
+    env::Env,
     events::{EventSink, Note, Stage, notes::note, progress::Progress},
     node::{
         JoinError,
@@ -27,7 +28,7 @@ use crate::{
         sharing::{Patience, fetch_network},
     },
     spec::{HubName, Spec, origin_of, pinned_encoders},
-    system::context::Context,
+    system::context::Cancelled,
     text::megabytes,
 };
 
@@ -39,7 +40,7 @@ const MAX_RUNS: usize = 3;
 pub(crate) struct NetworkSource<'a> {
     /// The network on which peers are searched.
     pub(crate) network: Option<&'a Config>,
-    /// Makes one if there is none, which is rarely needed.
+    /// Makes a network for that search if there is none, which is rarely needed.
     pub(crate) usual_network: fn() -> Option<Config>,
     /// Decides whether the file of this description is downloaded.
     pub(crate) may_download: fn(&str) -> bool,
@@ -60,175 +61,214 @@ impl<'a> NetworkSource<'a> {
         }
     }
 
-    /// For a network that a run can do without. A machine that is offline on purpose would search for peers every time.
+    /// The source of a network that a run can do without. A machine that is offline on purpose would search for peers every time.
     pub(crate) fn for_optional(self) -> Self {
         match Hub::of_user().forbidden_by() {
             Some(_) => Self { network: None, usual_network: || None, ..self },
             None => self,
         }
     }
+
+    /// Puts the backbone into the cache. An error completes the sentence of [`JoinError::NoBackbone`].
+    pub(crate) fn get(
+        self,
+        env: &Env,
+        id: &BackboneId,
+        sink: &mut dyn EventSink,
+    ) -> Result<(), FetchError> {
+        let hub = Hub::of_user();
+        let mut downloads = Vec::new();
+        // Only searched once, because that takes seconds.
+        let mut runs = None;
+        for network in missing_networks(id) {
+            Progress::new(env, sink).begin(Stage::Download)?;
+            let on_hub = HubFile::of(&network);
+            if let Some(file) = on_hub.and_then(|file| hub.cached_by_client(&file)) {
+                keep_model(blob_of(&network), &file).map_err(DownloadError::Disk)?;
+                continue;
+            }
+
+            let may_ask =
+                self.is_users_choice || pinned_encoders().any(|(_, pinned)| pinned == network);
+            let origin = if may_ask { origin_of(&network) } else { None };
+            if let Some(origin) = &origin
+                && EncoderDownload::import_from_client(&hub, origin, Some(&network))?
+            {
+                continue;
+            }
+
+            // The caller may be inside a runtime already.
+            let fetched = thread::scope(|scope| {
+                scope.spawn(|| self.ask_peers(env, &network, &mut runs, sink)).join()
+            })
+            .unwrap_or_else(|panic| resume_unwind(panic));
+            env.check()?;
+            if let Some(file) = fetched {
+                let size = megabytes(file.len() as u64);
+                note(
+                    sink,
+                    Note::detail(format!("fetched the pretrained network ({size}) from a peer")),
+                );
+            } else if let Some(origin) = origin {
+                self.download_encoder(env, &hub, &origin, Some(&network), sink)?;
+            } else {
+                downloads.push(
+                    on_hub.ok_or_else(|| FetchError::Unavailable("no peer has it".to_owned()))?,
+                );
+            }
+        }
+        if downloads.is_empty() { Ok(()) } else { self.download_files(env, &hub, &downloads, sink) }
+    }
+
+    /// Puts a repository into the cache for the first time. No peer can help, because its hash is not known yet.
+    pub(crate) fn get_named(
+        self,
+        env: &Env,
+        name: &HubName,
+        sink: &mut dyn EventSink,
+    ) -> Result<(), FetchError> {
+        let hub = Hub::of_user();
+        Progress::new(env, sink).begin(Stage::Download)?;
+        if EncoderDownload::import_from_client(&hub, name, None)? {
+            return Ok(());
+        }
+        self.download_encoder(env, &hub, name, None, sink)
+    }
+
+    /// `None` if no peer gives the network, whatever the reason. The caller checks for a cancellation.
+    fn ask_peers(
+        self,
+        env: &Env,
+        id: &BackboneId,
+        runs: &mut Option<Vec<FoundRun>>,
+        sink: &mut dyn EventSink,
+    ) -> Option<Bytes> {
+        let mut network = self.network.cloned().or_else(self.usual_network)?;
+        let has_it = |spec: &Spec| {
+            let mut own = spec.networks_of_result().chain(initial_weights(spec));
+            own.any(|network| network.hash() == id.hash())
+        };
+        let search = async {
+            if runs.is_none() {
+                *runs = Some(discover_runs(&network).await.ok()?.runs);
+            }
+            let runs =
+                runs.iter().flatten().filter_map(|run| Some((run.id, run.spec.as_ref().ok()?)));
+            for (run, spec) in runs.filter(|(_, spec)| has_it(spec)).take(MAX_RUNS) {
+                aim(&mut network, run);
+                let run = run_info(spec, &network, None, None);
+                if let Ok(file) = fetch_network(&run, id, &network, Patience::Short, sink).await {
+                    return Some(file);
+                }
+            }
+            None
+        };
+        runtime().ok()?.block_on(run_until_cancelled(search)).ok()?
+    }
+
+    fn download_encoder(
+        self,
+        env: &Env,
+        hub: &Hub,
+        name: &HubName,
+        expected: Option<&BackboneId>,
+        sink: &mut dyn EventSink,
+    ) -> Result<(), FetchError> {
+        let advice = if expected.is_some() { "" } else { "; name a folder with its files instead" };
+        let host = allowed_host(hub).map_err(|refusal| refusal.with_advice(advice))?;
+        let download = EncoderDownload::prepare(
+            hub,
+            name,
+            expected,
+            &mut download_notes(sink, name.repository(), 0),
+        )?;
+
+        let what = format!("{} from {host}", download.describe());
+        self.ask_user(&what).map_err(|refusal| refusal.with_advice(advice))?;
+        Ok(download.run(hub, &mut download_notes(sink, &what, download.size()))?)
+    }
+
+    fn download_files(
+        self,
+        env: &Env,
+        hub: &Hub,
+        files: &[HubFile],
+        sink: &mut dyn EventSink,
+    ) -> Result<(), FetchError> {
+        let host = allowed_host(hub)?;
+        self.ask_user(&format!("{} from {host}", HubFile::describe(files)))?;
+        for file in files {
+            let what = format!("{} from {host}", HubFile::describe(&[*file]));
+            hub.download(file, &mut download_notes(sink, &what, file.blob.size))?;
+        }
+        Ok(())
+    }
+
+    fn ask_user(self, what: &str) -> Result<(), Refusal> {
+        if (self.may_download)(what) { Ok(()) } else { Err(Refusal::Declined) }
+    }
+}
+
+/// Why a download does not begin.
+#[derive(Debug, thiserror::Error)]
+enum Refusal {
+    #[error("{0} forbids downloading it")]
+    Forbidden(&'static str),
+    #[error(transparent)]
+    NoHost(FetchError),
+    #[error("its download was declined")]
+    Declined,
+}
+
+impl Refusal {
+    fn with_advice(self, advice: &str) -> FetchError {
+        FetchError::Unavailable(format!("{self}{advice}"))
+    }
+}
+
+impl From<Refusal> for FetchError {
+    fn from(refusal: Refusal) -> Self {
+        refusal.with_advice("")
+    }
+}
+
+fn allowed_host(hub: &Hub) -> Result<String, Refusal> {
+    match hub.forbidden_by() {
+        Some(variable) => Err(Refusal::Forbidden(variable)),
+        None => hub.host().map_err(|error| Refusal::NoHost(error.into())),
+    }
 }
 
 /// Makes sure that the backbone of a model is here, if it has one.
 pub(crate) fn load_backbone(
+    env: &Env,
     spec: &Spec,
-    supply: NetworkSource<'_>,
+    source: NetworkSource<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<(), JoinError> {
     let load = |_: &mut dyn EventSink| {
         attach_frozen(spec)?;
         spec.form.backbone().or(spec.form.text_encoder()).map(Extractor::cached).transpose()
     };
-    with_backbone(supply, sink, load).map(drop)
+    with_backbone(env, source, sink, load).map(drop)
 }
 
 /// Runs `work`; if it lacks a backbone, gets that and runs it again.
 pub(crate) fn with_backbone<T, E: Into<JoinError>>(
-    supply: NetworkSource<'_>,
+    env: &Env,
+    source: NetworkSource<'_>,
     sink: &mut dyn EventSink,
     mut work: impl FnMut(&mut dyn EventSink) -> Result<T, E>,
 ) -> Result<T, JoinError> {
     match work(sink).map_err(Into::into) {
         Err(JoinError::Features(FeaturesError::Missing { id, advice })) => {
-            get_backbone(&id, supply, sink).map_err(|why| match why {
+            source.get(env, &id, sink).map_err(|why| match why {
                 FetchError::Unavailable(why) => JoinError::NoBackbone { why, advice },
                 FetchError::Shortage(why) => FeaturesError::Shortage(why).into(),
+                FetchError::Cancelled => Cancelled.into(),
             })?;
         }
         result => return result,
     }
     work(sink).map_err(Into::into)
-}
-
-/// Puts the backbone into the cache. An error completes the sentence of [`JoinError::NoBackbone`].
-pub(crate) fn get_backbone(
-    id: &BackboneId,
-    supply: NetworkSource<'_>,
-    sink: &mut dyn EventSink,
-) -> Result<(), FetchError> {
-    let hub = Hub::of_user();
-    let mut downloads = Vec::new();
-    // Only searched once, because that takes seconds.
-    let mut runs = None;
-    for network in missing_networks(id) {
-        Progress::new(sink).begin(Stage::Download);
-        let on_hub = HubFile::of(&network);
-        if let Some(file) = on_hub.and_then(|file| hub.cached_by_client(&file)) {
-            keep_model(blob_of(&network), &file).map_err(DownloadError::Disk)?;
-            continue;
-        }
-        let origin = origin_of(&network).filter(|_| {
-            supply.is_users_choice || pinned_encoders().any(|(_, pinned)| pinned == network)
-        });
-        if let Some(origin) = &origin
-            && EncoderDownload::import_from_client(&hub, origin, Some(&network))?
-        {
-            continue;
-        }
-        // The caller may be inside a runtime already.
-        let context = Context::current();
-        let fetch = || context.enter(|| from_peers(&network, supply, &mut runs, sink));
-        let fetched = std::thread::scope(|scope| scope.spawn(fetch).join())
-            .unwrap_or_else(|panic| resume_unwind(panic));
-        context.pause_or_cancel();
-        match fetched.map(|file| megabytes(file.len() as u64)) {
-            Some(size) => note(
-                sink,
-                Note::detail(format!("fetched the pretrained network ({size}) from a peer")),
-            ),
-            None => match origin {
-                Some(origin) => download_encoder(&hub, &origin, Some(&network), supply, sink)?,
-                None => downloads.push(on_hub.ok_or("no peer has it".to_owned())?),
-            },
-        }
-    }
-    if downloads.is_empty() { Ok(()) } else { from_hub(&hub, &downloads, supply, sink) }
-}
-
-/// Puts a repository into the cache for the first time. No peer can help, because its hash is not known yet.
-pub(crate) fn get_named(
-    name: &HubName,
-    supply: NetworkSource<'_>,
-    sink: &mut dyn EventSink,
-) -> Result<(), FetchError> {
-    let hub = Hub::of_user();
-    Progress::new(sink).begin(Stage::Download);
-    match EncoderDownload::import_from_client(&hub, name, None)? {
-        true => Ok(()),
-        false => download_encoder(&hub, name, None, supply, sink),
-    }
-}
-
-fn download_encoder(
-    hub: &Hub,
-    name: &HubName,
-    expected: Option<&BackboneId>,
-    supply: NetworkSource<'_>,
-    sink: &mut dyn EventSink,
-) -> Result<(), FetchError> {
-    let advice = if expected.is_some() { "" } else { "; name a folder with its files instead" };
-    let host = allowed_host(hub).map_err(|why| why + advice)?;
-    let download = EncoderDownload::prepare(
-        hub,
-        name,
-        expected,
-        &mut download_notes(sink, name.repository(), 0),
-    )?;
-    let what = format!("{} from {host}", download.describe());
-    ask(supply, &what).map_err(|why| why + advice)?;
-    Ok(download.run(hub, &mut download_notes(sink, &what, download.size()))?)
-}
-
-fn allowed_host(hub: &Hub) -> Result<String, String> {
-    match hub.forbidden_by() {
-        Some(variable) => Err(format!("{variable} forbids downloading it")),
-        None => hub.host().map_err(|error| FetchError::from(error).to_string()),
-    }
-}
-
-fn ask(supply: NetworkSource<'_>, what: &str) -> Result<(), String> {
-    if (supply.may_download)(what) { Ok(()) } else { Err("its download was declined".to_owned()) }
-}
-
-fn from_peers(
-    id: &BackboneId,
-    supply: NetworkSource<'_>,
-    runs: &mut Option<Vec<FoundRun>>,
-    sink: &mut dyn EventSink,
-) -> Option<Bytes> {
-    let mut network = supply.network.cloned().or_else(supply.usual_network)?;
-    let has_it = |spec: &Spec| {
-        let mut own = spec.networks_of_result().chain(initial_weights(spec));
-        own.any(|network| network.hash() == id.hash())
-    };
-    let search = async {
-        if runs.is_none() {
-            *runs = Some(discover_runs(&network).await.ok()?.runs);
-        }
-        let runs = runs.iter().flatten().filter_map(|run| Some((run.id, run.spec.as_ref().ok()?)));
-        for (run, spec) in runs.filter(|(_, spec)| has_it(spec)).take(MAX_RUNS) {
-            aim(&mut network, run);
-            let run = run_info(spec, &network, None, None);
-            if let Ok(file) = fetch_network(&run, id, &network, Patience::Short, sink).await {
-                return Some(file);
-            }
-        }
-        None
-    };
-    runtime().ok()?.block_on(run_until_cancelled(search)).ok()?
-}
-
-fn from_hub(
-    hub: &Hub,
-    files: &[HubFile],
-    supply: NetworkSource<'_>,
-    sink: &mut dyn EventSink,
-) -> Result<(), FetchError> {
-    let host = allowed_host(hub)?;
-    let describe = |files: &[HubFile]| format!("{} from {host}", HubFile::describe(files));
-    ask(supply, &describe(files))?;
-    files.iter().try_for_each(|file| {
-        hub.download(file, &mut download_notes(sink, &describe(&[*file]), file.blob.size))
-            .map_err(FetchError::from)
-    })
 }

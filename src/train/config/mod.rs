@@ -16,7 +16,6 @@ mod table_tests;
 #[cfg(test)]
 #[cfg(feature = "cli")]
 mod tests;
-pub(crate) mod upgrades;
 
 use std::path::PathBuf;
 
@@ -142,16 +141,26 @@ impl RunConfig {
         self.data.as_deref().map_or(Ok(Source::DIGITS), str::parse)
     }
 
-    /// The name of the data's file or folder. That of private data is not given away.
+    /// The name of the data's file or folder. Private data do not give theirs away.
     pub(crate) fn run_name(&self) -> Option<String> {
         let path = match self.data.as_ref()?.parse().ok()? {
             Source::Digits { .. } => return None,
             Source::Mnist { dir } | Source::Cifar10 { dir } => dir,
             Source::Folder { path } | Source::Csv { path, .. } | Source::Npz { file: path } => path,
         };
-        let path = std::path::absolute(path).ok().filter(|_| !self.settings.is_federated())?;
+        if self.settings.is_federated() {
+            return None;
+        }
+        let path = std::path::absolute(path).ok()?;
         let name = if path.is_dir() { path.file_name() } else { path.file_stem() };
         Some(ffp2p_net::to_node_name(name?.to_string_lossy().trim_end_matches(".tar")))
+    }
+
+    /// The flags in a form that does not depend on the current folder, by which a command finds its run again.
+    pub(crate) fn portable_flags(&self) -> Vec<String> {
+        let files = self.data.as_ref().and_then(|data| data.parse::<Source>().ok()?.anywhere());
+        let data = files.map(|files| files.to_string()).or_else(|| self.data.clone());
+        Self { data, init: None, ..self.clone() }.to_flags()
     }
 
     /// These values, with the missing ones taken from `other`.

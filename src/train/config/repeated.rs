@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{RunConfig, upgrades::flags};
+use super::RunConfig;
 use crate::{
     spec::Run,
     store::kept::catalogue::{Catalogue, Command, Entry, Role, Scope, Storage},
@@ -13,11 +13,11 @@ use crate::{
 pub(crate) fn entry_for(config: &RunConfig, run: &Run, scope: Scope) -> Entry {
     let shape = run.data.shape();
     let samples = u64::from(shape.train) + u64::from(shape.test);
-    let command = Some(Command::new(&run.spec, flags(config), Some(samples)));
+    let command = Some(Command::new(&run.spec, config.portable_flags(), Some(samples)));
     Entry { name: config.run_name(), command, ..Entry::new(&run.spec, Role::Asked, scope) }
 }
 
-/// The notes on the last run on the same files. To be called before `new` is recorded.
+/// The notes on the last run on the same files. Call it before `new` is recorded.
 pub(crate) fn notes_on_earlier_run(catalogue: &Catalogue, new: &Entry) -> Vec<String> {
     let index = catalogue.read();
     let Some(now) = &new.command else { return Vec::new() };
@@ -26,9 +26,11 @@ pub(crate) fn notes_on_earlier_run(catalogue: &Catalogue, new: &Entry) -> Vec<St
         .filter(|entry| entry.role == Role::Asked && entry.scope.shares_store_with(&new.scope));
     let mut own = own.filter_map(|entry| Some((entry, entry.command.as_ref()?)));
     let earlier = own.find(|(_, then)| by_name(then).get("--data") == by_name(now).get("--data"));
-    let Some((earlier, then)) = earlier.filter(|(earlier, _)| earlier.run != new.run) else {
+    let Some((earlier, then)) = earlier else { return Vec::new() };
+    if earlier.run == new.run {
         return Vec::new();
-    };
+    }
+
     let is_finished = earlier.is_finished(&catalogue.state());
     let changes = changes(then, now, earlier.data != new.data);
     let mut notes = vec![format!(
@@ -36,6 +38,7 @@ pub(crate) fn notes_on_earlier_run(catalogue: &Catalogue, new: &Entry) -> Vec<St
         earlier.label(),
         shown(&changes.join("; "))
     )];
+
     let id = earlier.run.short();
     let store = match &earlier.scope.storage {
         Storage::Folder(folder) => format!(" --store {}", shown(folder)),
@@ -51,13 +54,14 @@ pub(crate) fn notes_on_earlier_run(catalogue: &Catalogue, new: &Entry) -> Vec<St
         (_, true) => format!("the earlier model is kept: `{export}` writes it"),
     };
     let stop = format!("`ffp2p stop --run {id}` withdraws the earlier one from them");
-    notes.push(match (is_wanted, !is_finished && new.access.is_some()) {
-        (true, true) => format!("{fate}. Helpers turn to this run, and {stop}"),
-        (true, false) if !earlier.members.is_empty() => {
-            format!("{fate}. Helpers keep their copies; {stop}")
-        }
-        _ => fate,
+    notes.push(if is_wanted && !is_finished && new.access.is_some() {
+        format!("{fate}. Helpers turn to this run, and {stop}")
+    } else if is_wanted && !earlier.members.is_empty() {
+        format!("{fate}. Helpers keep their copies; {stop}")
+    } else {
+        fate
     });
+
     let is_longer = now.epochs > then.epochs && by_name(now).contains_key("--epochs");
     if is_longer && now.start == then.start && earlier.scope.storage != Storage::Memory {
         let now_flag = if is_finished { "" } else { " --now" };
@@ -89,6 +93,7 @@ fn changes(then: &Command, now: &Command, has_other_data: bool) -> Vec<String> {
         }
     }
     changes.extend(before.into_iter().map(|(flag, old)| format!("{flag} {old} is left out")));
+
     let has_same_flags = changes.is_empty();
     if then.start != now.start {
         changes.push("the initial model has changed".to_owned());

@@ -4,19 +4,33 @@ use std::path::Path;
 
 use bytes::Bytes;
 
-use super::InputError;
+use super::{InputError, RunConfig};
 use crate::{
     backbone::{attach_frozen, cached_file, initial_weights},
     cache::{
         Cache,
         models::{keep_model, kept_model},
     },
-    data::{Data, DataError, Source},
+    data::{Data, DataError, PRIVATE, Source},
+    env::Env,
+    events::EventSink,
     model::{ModelError, begin_with},
     spec::{Run, Spec, StartName},
-    store::StateDir,
+    store::{Disk, Origin, StateDir},
+    system::context::Cancelled,
     text::shown_path,
+    train::prepare::{self, UnlessCancelled as _},
 };
+
+/// Records the flags with the run, so that they find it again under other defaults, and its training samples.
+pub(crate) fn record_start(env: &Env, disk: Option<&Disk>, config: &RunConfig, run: &Run) {
+    prepare::record_seen(env, run);
+    if let Some(disk) = disk
+        && let Err(error) = Origin::record(disk, &config.portable_flags())
+    {
+        tracing::debug!(%error, "the flags of the run are not recorded");
+    }
+}
 
 /// Records the data set's path, so that the run can resume without `--data`.
 pub(crate) fn record_data_path(spec: &Spec, data: Option<&str>) {
@@ -47,7 +61,11 @@ pub(crate) fn cache_start_model(run: &Run) {
 ///
 /// # Errors
 /// If the model is missing or has the wrong hash.
-pub(crate) fn with_local_start_model(run: Run, named: Option<&Path>) -> Result<Run, InputError> {
+pub(crate) fn with_local_start_model(
+    env: &Env,
+    run: Run,
+    named: Option<&Path>,
+) -> Result<Run, InputError> {
     attach_frozen(&run.spec).map_err(ModelError::from)?;
     let wrong = |text: String| Err(InputError::Wrong(text));
     let Some(blob) = run.spec.start.as_ref().and_then(StartName::blob) else {
@@ -56,6 +74,7 @@ pub(crate) fn with_local_start_model(run: Run, named: Option<&Path>) -> Result<R
             Some(_) => wrong("the run begins with no model: leave --init out".to_owned()),
         };
     };
+
     let (name, file) = match named {
         Some(path) => match std::fs::read(path) {
             Ok(file) => (path, Bytes::from(file)),
@@ -75,6 +94,39 @@ pub(crate) fn with_local_start_model(run: Run, named: Option<&Path>) -> Result<R
         return wrong(format!("{}: the run begins with another model", shown_path(name)));
     }
     Ok(begin_with(run, name, file)?)
+}
+
+/// The run of `spec`, if `--data` names its data set. `fresh` is the run that the flags give.
+pub(crate) fn on_given_data(
+    env: &Env,
+    spec: &Spec,
+    fresh: &Run,
+    config: &RunConfig,
+    sink: &mut dyn EventSink,
+) -> Result<Option<Run>, Cancelled> {
+    // Any split of private files fits their run, but only one has test samples that it was not trained on.
+    let may_fit = !spec.data.starts_with(PRIVATE) || spec.split_plan() == fresh.spec.split_plan();
+    if may_fit && let Ok(run) = Run::of(spec.clone(), fresh.data.clone()) {
+        return Ok(with_local_start_model(env, run, config.init.as_deref()).ok());
+    }
+    Ok(read_given_files(env, spec, config, sink)?.and_then(|data| run_on(env, spec, data, config)))
+}
+
+/// The files of `--data` as the run `spec` reads them; `None` if there are none, or if it cannot read them.
+pub(crate) fn read_given_files(
+    env: &Env,
+    spec: &Spec,
+    config: &RunConfig,
+    sink: &mut dyn EventSink,
+) -> Result<Option<Data>, Cancelled> {
+    let Some(Ok(source)) = config.data.as_deref().map(str::parse) else { return Ok(None) };
+    Ok(prepare::read_for(env, spec, &source, config.reading.clone(), sink).unless_cancelled()?.ok())
+}
+
+/// The run of `spec`; `None` if these are not its data, or if its starting model is not here.
+pub(crate) fn run_on(env: &Env, spec: &Spec, data: Data, config: &RunConfig) -> Option<Run> {
+    let run = Run::of(spec.clone(), data).ok()?;
+    with_local_start_model(env, run, config.init.as_deref()).ok()
 }
 
 /// The data set with this id, if it can be generated or is cached.

@@ -1,20 +1,22 @@
 //! `--dry-run`: takes a job through its own stages, with blank features, and reports what they would do.
-//!
-//! Rule: the stages get no way to fetch a network and no helpers, so nothing leaves or reaches this machine.
 
-use parking_lot::Mutex;
+use std::collections::BTreeMap;
 
 use super::{
-    budget::Budget,
-    preparation::Pipeline,
-    reader::rehearsal::{Recorder, Rehearsal},
+    budget::{Budget, fit_to_budget},
+    build,
+    checks::check_resolution,
+    estimate::{Estimate, Needs, downloads},
+    request::Request,
+    samples::read_and_show,
 };
 use crate::{
-    backbone::{Fallback, download::Hub, known_networks, unpinned_names},
+    backbone::{Fallback, download::Hub},
     data::{Data, Split, Task, label::class_sizes},
+    env::Env,
     events::{
-        EventSink,
-        report_parts::{ClassSize, ColumnUse, Download, DryRun},
+        Event, EventSink, Stage,
+        report_parts::{ClassSize, ColumnUse, DryRun},
     },
     spec::{Features, Run, Spec},
     train::{
@@ -24,100 +26,106 @@ use crate::{
     },
 };
 
-/// Also gives a spec of the run's size, unless its network is unknown. `sink` gets the progress of the reading.
+/// Keeps notes and forecasts, and passes the progress of the reading on.
+struct Recorder<'a> {
+    sink: &'a mut dyn EventSink,
+    notes: Vec<String>,
+    forecasts: BTreeMap<Stage, f64>,
+}
+
+impl<'a> Recorder<'a> {
+    fn new(sink: &'a mut dyn EventSink) -> Self {
+        Self { sink, notes: Vec::new(), forecasts: BTreeMap::new() }
+    }
+}
+
+impl EventSink for Recorder<'_> {
+    fn on_event(&mut self, event: &Event) {
+        match event {
+            Event::Note { message } if !self.notes.contains(message) => {
+                self.notes.push(message.clone())
+            }
+            Event::Stage(progress) if progress.stage <= Stage::Split => self.sink.on_event(event),
+            _ => {}
+        }
+    }
+
+    fn on_forecast(&mut self, stage: Stage, seconds: f64) {
+        // Only the page reviews the labels.
+        if stage != Stage::Review {
+            self.forecasts.insert(stage, seconds);
+        }
+    }
+}
+
+/// What a job would do, and a spec of its run's size unless its network is unknown. `sink` gets the progress of the reading.
 pub(crate) fn dry_run(
-    mut given: RunConfig,
+    env: &Env,
+    mut config: RunConfig,
     budget: Option<Budget>,
     sink: &mut dyn EventSink,
 ) -> Result<(DryRun, Option<Spec>), SpecArgsError> {
     let hub = Hub::of_user();
-    let rehearsal = Mutex::default();
-    let mut recorder = Recorder { rehearsal: &rehearsal, sink };
-    if let Some(budget) = budget.filter(|_| !given.names_new_network()) {
-        given = plan(&given, budget, &hub, &mut recorder)?;
+    let mut needs = Needs::default();
+    let mut recorder = Recorder::new(sink);
+    if let Some(budget) = budget
+        && !config.names_new_network()
+    {
+        let request = Request::new(&config, Fallback::Refused)?;
+        let mut work = Estimate::new(env, &request, &mut needs, &mut recorder);
+        config = fit_to_budget(&request, &mut work, budget)?;
     }
-    let fallback = hub.forbidden_by().map_or(Fallback::Refused, |_| Fallback::Allowed);
-    let pipeline = recorder.pipeline(&given, fallback)?;
-    let mut run = None;
-    let read = if given.names_new_network() && given.init.is_none() {
-        pipeline.read_and_show()?
+
+    let fallback = if hub.forbidden_by().is_some() { Fallback::Allowed } else { Fallback::Refused };
+    let request = Request::new(&config, fallback)?;
+    let mut work = Estimate::new(env, &request, &mut needs, &mut recorder);
+    let (read, run) = if config.names_new_network() && config.init.is_none() {
+        (read_and_show(&request, &mut work)?, None)
     } else {
-        pipeline.check_resolution()?;
-        run.insert(pipeline.stages()?).data.clone()
+        check_resolution(env, &request)?;
+        let run = build(&request, &mut work)?;
+        (run.data.clone(), Some(run))
     };
-    drop(pipeline);
-    let mut found = rehearsal.into_inner();
-    match &run {
-        Some(run) => found.notes.extend(pixel_note(&given, &run.data)),
-        None => found
-            .downloads
-            .extend(given.settings.features.iter().flat_map(|asked| downloads(&hub, asked))),
+    drop(work);
+
+    if let Some(run) = &run {
+        recorder.notes.extend(pixel_note(&config, &run.data));
+    } else if let Some(asked) = &config.settings.features {
+        needs.downloads.extend(downloads(&hub, asked));
     }
-    if let Some(variable) = hub.forbidden_by().filter(|_| !found.downloads.is_empty()) {
-        found.notes.push(format!(
+    if let Some(variable) = hub.forbidden_by()
+        && !needs.downloads.is_empty()
+    {
+        recorder.notes.push(format!(
             "{variable} forbids these downloads; unset it, unless a peer has the networks"
         ));
     }
-    let data = found.data.take().unwrap_or(read);
-    Ok((report(&given, &data, run.as_ref(), found), run.map(|run| run.spec)))
+
+    let data = needs.data.take().unwrap_or(read);
+    Ok((report(&config, &data, run.as_ref(), needs, recorder), run.map(|run| run.spec)))
 }
 
 /// A tuning with LoRA and the outline of its quick model, without computing any feature. `None` for other jobs.
-pub(crate) fn rehearse_tuning(
-    given: &RunConfig,
+pub(crate) fn outline_tuning(
+    env: &Env,
+    config: &RunConfig,
     sink: &mut dyn EventSink,
 ) -> Result<Option<(Run, Option<QuickModel>)>, SpecArgsError> {
-    if given.settings.tune != Some(true) || given.init.is_some() || given.names_new_network() {
+    if config.settings.tune != Some(true) || config.init.is_some() || config.names_new_network() {
         return Ok(None);
     }
-    let rehearsal = Mutex::new(Rehearsal { resizes_photos: true, ..Rehearsal::default() });
-    let mut recorder = Recorder { rehearsal: &rehearsal, sink };
-    let mut run = recorder.pipeline(given, Fallback::Refused)?.stages()?;
-    let Rehearsal { frozen: Some(frozen), quick_model, .. } = rehearsal.into_inner() else {
-        return Ok(None);
-    };
+
+    let request = Request::new(config, Fallback::Refused)?;
+    let mut needs = Needs::default();
+    let mut recorder = Recorder::new(sink);
+    let mut run = build(
+        &request,
+        &mut Estimate::new(env, &request, &mut needs, &mut recorder).with_real_photos(),
+    )?;
+
+    let Some(frozen) = needs.frozen else { return Ok(None) };
     run.spec.edit(|extensions| extensions.frozen = Some(frozen));
-    Ok(Some((run, quick_model)))
-}
-
-impl Recorder<'_> {
-    fn pipeline<'a>(
-        &'a mut self,
-        given: &'a RunConfig,
-        fallback: Fallback,
-    ) -> Result<Pipeline<'a>, SpecArgsError> {
-        let rehearsal = self.rehearsal;
-        let mut pipeline = Pipeline::new(given, fallback, self)?;
-        pipeline.reader.rehearsal = Some(rehearsal);
-        Ok(pipeline)
-    }
-}
-
-fn downloads(hub: &Hub, features: &Features) -> Vec<Download> {
-    let known = known_networks(features).into_iter().flat_map(|id| hub.downloads_for(&id));
-    known.chain(unpinned_names(features).iter().filter_map(|name| hub.download_of(name))).collect()
-}
-
-fn plan(
-    given: &RunConfig,
-    budget: Budget,
-    hub: &Hub,
-    recorder: &mut Recorder<'_>,
-) -> Result<RunConfig, SpecArgsError> {
-    let rehearsal = recorder.rehearsal;
-    let obtain = |features: &Features, _: &mut dyn EventSink| {
-        let needed = downloads(hub, features);
-        let listed = &mut rehearsal.lock().downloads;
-        // No choice is made without the first network, so that one is listed in any case.
-        let is_optional = given.settings.features.is_none() && *features != Features::for_photos();
-        let is_new = needed.iter().any(|download| !listed.contains(download));
-        if let Some(variable) = hub.forbidden_by().filter(|_| is_optional && is_new) {
-            return Err(format!("{variable} forbids downloading it").into());
-        }
-        listed.extend(needed);
-        Ok(())
-    };
-    recorder.pipeline(given, Fallback::Refused)?.plan(budget, &obtain)
+    Ok(Some((run, needs.quick_model)))
 }
 
 fn columns(data: &Data) -> Vec<ColumnUse> {
@@ -127,33 +135,45 @@ fn columns(data: &Data) -> Vec<ColumnUse> {
         .collect()
 }
 
-fn classes(data: &Data) -> Vec<ClassSize> {
-    let sizes = |split: &Split| match data.task() {
+/// The samples of each class or label.
+fn sizes(data: &Data, split: &Split) -> Vec<usize> {
+    match data.task() {
         Task::Classification => class_sizes(split.labels().iter().copied()),
         Task::Multilabel => {
-            (0..split.count()).fold(vec![0; data.names().len()], |mut sizes, sample| {
-                let values = split.values(sample..sample + 1);
-                sizes.iter_mut().zip(values).for_each(|(size, value)| *size += value as usize);
-                sizes
-            })
+            let mut sizes = vec![0; data.names().len()];
+            for sample in 0..split.count() {
+                for (size, value) in sizes.iter_mut().zip(split.values(sample..sample + 1)) {
+                    *size += value as usize;
+                }
+            }
+            sizes
         }
         Task::Regression | _ => vec![split.count()],
-    };
-    let train = sizes(data.train_split());
-    let test = sizes(data.test_split());
-    let class = |(label, name): (usize, &String)| ClassSize {
+    }
+}
+
+fn classes(data: &Data) -> Vec<ClassSize> {
+    let train = sizes(data, data.train_split());
+    let test = sizes(data, data.test_split());
+    let classes = data.names().iter().enumerate().map(|(label, name)| ClassSize {
         name: name.clone(),
         train: train.get(label).copied().unwrap_or(0),
         test: test.get(label).copied().unwrap_or(0),
-    };
-    data.names().iter().enumerate().map(class).collect()
+    });
+    classes.collect()
 }
 
-fn report(given: &RunConfig, data: &Data, run: Option<&Run>, found: Rehearsal) -> DryRun {
+fn report(
+    config: &RunConfig,
+    data: &Data,
+    run: Option<&Run>,
+    needs: Needs,
+    recorder: Recorder<'_>,
+) -> DryRun {
     let remarks = data.remarks().iter();
     let features = match run {
-        Some(_) => found.features.as_ref().map(Features::of),
-        None => given.settings.features.clone(),
+        Some(_) => needs.features.as_ref().map(Features::of),
+        None => config.settings.features.clone(),
     };
     DryRun {
         task: data.task(),
@@ -167,10 +187,10 @@ fn report(given: &RunConfig, data: &Data, run: Option<&Run>, found: Rehearsal) -
             .collect(),
         // A network from a folder has no other name than its hash.
         features: features
-            .map(|used| given.settings.features.as_ref().unwrap_or(&used).to_string()),
-        tune: run.map_or(given.settings.tune == Some(true), |run| run.spec.form.is_fine_tuning()),
-        seconds: found.planned_seconds.or(run.map(|_| found.seconds())),
-        downloads: found.downloads.into_iter().collect(),
-        notes: found.notes,
+            .map(|used| config.settings.features.as_ref().unwrap_or(&used).to_string()),
+        tune: run.map_or(config.settings.tune == Some(true), |run| run.spec.form.is_fine_tuning()),
+        seconds: needs.planned_seconds.or(run.map(|_| recorder.forecasts.values().sum())),
+        downloads: needs.downloads.into_iter().collect(),
+        notes: recorder.notes,
     }
 }

@@ -1,13 +1,11 @@
 //! How long the later stages will take: first by rules of thumb, then by timing this machine.
 
-use std::{
-    cell::{Cell, RefCell},
-    time::Instant,
-};
+use std::time::Instant;
 
 use crate::{
-    backbone::feature_threads,
+    backbone::{encoding_seconds, feature_threads},
     data::{BackboneId, Data, Frame, StoredRows},
+    env::Env,
     events::{Stage, progress::Progress},
     ff::LinearProbe,
     spec::{Run, feature_count, has_imported_encoder, photo_macs, weights},
@@ -23,12 +21,12 @@ pub(super) const USUAL_LOADING: f64 = 1.0;
 const USUAL_TRAINING: f64 = 3.0;
 /// Seconds for each weight at the end of a chapter. With few photos, that is more than the chapter's steps take.
 const USUAL_CHAPTER_END: f64 = 7e-9;
-/// The same for a checkpoint, which trials do without.
+/// Seconds for each weight in a checkpoint, which trials do without.
 const USUAL_CHECKPOINT: f64 = 8e-9;
 
 /// The multiply-accumulates of a thread in a second, for a network that is not here to be timed.
 const USUAL_MACS: f64 = 6e10;
-/// The same for a linear probe, which uses floats.
+/// The multiply-accumulates of a second in a linear probe, which uses floats.
 const USUAL_PROBE_MACS: f64 = 1.5e10;
 /// Wide layers spend less of their time outside the integer products.
 const WIDE_LAYER_COST: f64 = 0.7;
@@ -41,13 +39,15 @@ pub(super) struct JobKind {
     pub(super) run: Option<Stage>,
 }
 
+/// Forecasts the later stages from the number of files, and from the time that each takes to decode.
 pub(super) fn while_decoding(
+    env: &Env,
     progress: &Progress<'_>,
     job: JobKind,
     files: usize,
     seconds_each: f64,
 ) {
-    let per_thread = files as f64 / Pool::default_threads(1) as f64;
+    let per_thread = files as f64 / env.threads() as f64;
     if job.has_network {
         progress.forecast(Stage::Load, USUAL_LOADING);
         progress.forecast(Stage::Features, per_thread * USUAL_FEATURES);
@@ -70,8 +70,13 @@ pub(super) fn macs(backbone: &BackboneId) -> f64 {
     backbone.networks().map(of_network).sum()
 }
 
-pub(super) fn usual_seconds_per_photo(id: &BackboneId) -> f64 {
+pub(super) fn usual_seconds_per_photo(env: &Env, id: &BackboneId) -> f64 {
     macs(id) / USUAL_MACS / feature_threads() as f64
+}
+
+/// The time for the features of a table's free text.
+pub(super) fn text_seconds(env: &Env, table: &Data, id: &BackboneId) -> f64 {
+    table.texts().map_or(0.0, |texts| encoding_seconds(texts, id)) / feature_threads() as f64
 }
 
 /// A set of the size that these features will give, to check and to time a run without them.
@@ -80,7 +85,7 @@ pub(super) fn with_blank_features(images: &Data, id: &BackboneId) -> Data {
     images.clone().with_features(id.clone(), &blank)
 }
 
-/// The same for a tuning. They are stored small, because the id of a set is a hash of all its bytes.
+/// A set of blank photos for a tuning. They are stored small, because the id of a set is a hash of all its bytes.
 pub(super) fn with_blank_photos(images: &Data, frame: Frame) -> Data {
     let blank = vec![0; Frame::whole(BackboneId::MIN_SIDE.min(frame.side())).values()];
     images
@@ -93,7 +98,7 @@ pub(super) fn sample_count(data: &Data) -> f64 {
 }
 
 /// Seconds for a run of dense layers on so many threads.
-pub(super) fn training_seconds(run: &Run, threads: usize) -> f64 {
+pub(super) fn training_seconds(env: &Env, run: &Run, threads: usize) -> f64 {
     let pool = Pool::new(threads);
     let steps = pool.inside(|| bench::whole_run(run, threads, &pool)).unwrap_or(USUAL_TRAINING);
     steps + weights_of_all_chapters(run) * USUAL_CHAPTER_END + probe_seconds(run)
@@ -122,25 +127,25 @@ fn weights_of_all_chapters(run: &Run) -> f64 {
 #[derive(Default)]
 pub(super) struct SharedStages {
     /// Seconds on this machine alone: for a photo's features, and for each later stage.
-    per_photo: Cell<f64>,
-    later: RefCell<Vec<(Stage, f64)>>,
+    per_photo: f64,
+    later: Vec<(Stage, f64)>,
     /// The side at which the last network saw that photo.
-    side: Cell<Option<usize>>,
+    side: Option<usize>,
 }
 
 impl SharedStages {
-    pub(super) fn set_seconds_per_photo(&self, id: &BackboneId, seconds: f64) {
-        self.per_photo.set(seconds);
-        self.side.set(id.networks().last().and_then(|network| network.side()));
+    pub(super) fn set_seconds_per_photo(&mut self, id: &BackboneId, seconds: f64) {
+        self.per_photo = seconds;
+        self.side = id.networks().last().and_then(|network| network.side());
     }
 
     /// A photo's features include a forward pass of the tuned network, so their time bounds that of a pass at `side`.
     pub(super) fn max_forward_seconds(&self, side: usize) -> Option<f64> {
-        Some(self.per_photo.get() * side.pow(2) as f64 / self.side.get()?.pow(2) as f64)
+        Some(self.per_photo * side.pow(2) as f64 / self.side?.pow(2) as f64)
     }
 
-    pub(super) fn add(&self, stage: Stage, seconds: f64) {
-        self.later.borrow_mut().push((stage, seconds));
+    pub(super) fn add(&mut self, stage: Stage, seconds: f64) {
+        self.later.push((stage, seconds));
     }
 
     /// The callback for the counts of features. It ignores their first quarter, in which helpers are still arriving.
@@ -152,9 +157,9 @@ impl SharedStages {
                 began = Instant::now();
                 ignored = done;
             } else if 2 * done >= of {
-                let alone = self.per_photo.get() * done.saturating_sub(ignored) as f64;
+                let alone = self.per_photo * done.saturating_sub(ignored) as f64;
                 let share = (began.elapsed().as_secs_f64() / alone).min(1.0);
-                for (stage, seconds) in self.later.borrow().iter() {
+                for (stage, seconds) in &self.later {
                     progress.forecast(*stage, share * seconds);
                 }
             }

@@ -4,11 +4,12 @@
 
 use std::sync::{Arc, OnceLock};
 
-use super::{forecast::sample_count, reader::Reader};
+use super::{forecast::sample_count, request::Request};
 use crate::{
-    backbone::{self, Fallback, FeaturesError, UPSCALED_RESOLUTION, least_resolution},
+    backbone::{self, FeaturesError, Team, UPSCALED_RESOLUTION, least_resolution},
     data::{BackboneId, Data, Frame, FrameForecast, Outlook, Remark, Source},
-    events::Stage,
+    env::Env,
+    events::{Stage, progress::Progress},
     ff::{epoch_order, probe_score},
     spec::{
         Features, SpecBuilder, fit_target, has_imported_encoder, pretrained_of, resolution_of,
@@ -74,75 +75,116 @@ impl Trial {
     }
 }
 
-impl Reader<'_> {
-    /// `given`, with a resolution and a crop for these weights where it leaves them open.
-    pub(super) fn frame(
+/// What the settings and the photos' sizes say about the resolution and the crop.
+pub(super) enum Framing<'a> {
+    Settled(SpecBuilder),
+    /// Only the photos' features can tell.
+    Open(Probe<'a>),
+}
+
+/// Fills in the resolution and the crop for these weights, as far as `typed` leaves them open and no probe is needed.
+pub(super) fn plan<'a>(
+    source: &'a Source,
+    images: &'a Data,
+    weights: &'a BackboneId,
+    typed: &SpecBuilder,
+) -> Framing<'a> {
+    let mut settings = typed.clone();
+    let usual = resolution_of(&backbone::framed(weights, typed, images));
+    let (Source::Folder { .. }, Some(usual)) = (source, usual) else {
+        return Framing::Settled(settings);
+    };
+    let is_default_pair =
+        typed.features.as_ref().is_none_or(|features| *features == Features::for_photos());
+    let is_described = has_imported_encoder(weights);
+    if !typed.resolved_defaults().photos.framing_trials
+        || !(is_default_pair || is_described)
+        || images.files().is_empty()
+    {
+        return Framing::Settled(settings);
+    }
+
+    let photos = images.shape().train;
+    let mut trials = Vec::new();
+    if typed.crop.is_none()
+        && images.has_oblong_files()
+        && !images.remarks().contains(&Remark::Narrow)
+    {
+        settings.crop = Some(false);
+        if photos >= MIN_PROBED {
+            trials.push(Trial::Crop);
+        }
+    }
+    if typed.resolution.is_none() && !is_described && usual < UPSCALED_RESOLUTION {
+        settings.resolution = least_resolution(photos);
+        if settings.resolution.is_none() {
+            trials.push(Trial::Enlarge);
+        }
+    }
+
+    let sample = Sample::of(images);
+    if trials.is_empty() || sample.folds.len() < 2 {
+        return Framing::Settled(settings);
+    }
+    Framing::Open(Probe { source, images, weights, settings, trials, sample })
+}
+
+/// Compares ways to see the photos: one round for the first settings, and one for each trial.
+pub(crate) struct Probe<'a> {
+    source: &'a Source,
+    images: &'a Data,
+    weights: &'a BackboneId,
+    /// The settings that stand unless a trial beats them.
+    pub(super) settings: SpecBuilder,
+    trials: Vec<Trial>,
+    sample: Sample,
+}
+
+impl Probe<'_> {
+    pub(super) fn first_backbone(&self) -> BackboneId {
+        backbone::framed(self.weights, &self.settings, self.images)
+    }
+
+    pub(super) fn photos_per_round(&self) -> usize {
+        self.sample.photos.len()
+    }
+
+    /// The photos of all rounds.
+    pub(super) fn all_photos(&self) -> usize {
+        self.photos_per_round() * (1 + self.trials.len())
+    }
+
+    /// The photos whose features the probe does not leave in the cache.
+    pub(super) fn unprobed_photos(&self) -> f64 {
+        sample_count(self.images) - self.photos_per_round() as f64
+    }
+
+    /// Returns the best settings.
+    pub(super) fn run(
         &self,
-        source: &Source,
-        images: &Data,
-        weights: &BackboneId,
-        given: &SpecBuilder,
+        env: &Env,
+        progress: &Progress<'_>,
+        team: Option<&Team>,
     ) -> Result<SpecBuilder, FeaturesError> {
-        let mut best = given.clone();
-        let id = |settings: &SpecBuilder| backbone::framed(weights, settings, images);
-        let (Source::Folder { .. }, Some(usual)) = (source, resolution_of(&id(given))) else {
-            return Ok(best);
-        };
-        let is_default_pair =
-            given.features.as_ref().is_none_or(|features| *features == Features::for_photos());
-        let is_described = has_imported_encoder(weights);
-        if !given.resolved_defaults().photos.framing_trials
-            || !(is_default_pair || is_described)
-            || images.files().is_empty()
-        {
-            return Ok(best);
-        }
-        let photos = images.shape().train;
-        let mut trials = Vec::new();
-        if given.crop.is_none()
-            && images.has_oblong_files()
-            && !images.remarks().contains(&Remark::Narrow)
-        {
-            best.crop = Some(false);
-            trials.extend((photos >= MIN_PROBED).then_some(Trial::Crop));
-        }
-        if given.resolution.is_none() && !is_described && usual < UPSCALED_RESOLUTION {
-            best.resolution = least_resolution(photos);
-            trials.extend(best.resolution.is_none().then_some(Trial::Enlarge));
-        }
-        let sample = Sample::of(images);
-        if trials.is_empty() || sample.folds.len() < 2 {
-            return Ok(best);
-        }
-        self.load(&id(&best))?;
-        let each = self.seconds_per_photo(&id(&best))?;
-        let count = sample.photos.len();
-        let all = count * (1 + trials.len());
-        if self.is_dry() {
-            // The features of one round count among those of the run.
-            self.progress.forecast(Stage::Probe, each * (all - count) as f64);
-            return Ok(best);
-        }
-        self.progress.forecast(Stage::Probe, each * all as f64);
-        self.progress.forecast(Stage::Features, each * (sample_count(images) - count as f64));
-        let labels: Vec<_> =
-            sample.photos.iter().map(|photo| images.train_split().labels()[*photo]).collect();
-        let values = images.train_split().values(sample.photos.iter().copied());
-        let outputs = fit_target(images).encode(&values);
+        let Self { source, images, weights, sample, .. } = self;
+        let train = images.train_split();
+        let labels: Vec<_> = sample.photos.iter().map(|photo| train.labels()[*photo]).collect();
+        let outputs = fit_target(images).encode(&train.values(sample.photos.iter().copied()));
         let score = |round: usize, settings: &SpecBuilder| {
-            let mut watch = |done, _| self.progress.report(Stage::Probe, round * count + done, all);
-            let features = backbone::extract_some(
-                images,
-                &sample.photos,
-                source,
-                &id(settings),
-                self.help(),
-                &mut watch,
-            );
+            let before = round * self.photos_per_round();
+            let mut watch =
+                |done, _| progress.report(Stage::Probe, before + done, self.all_photos());
+            let id = backbone::framed(weights, settings, images);
+            // A round may show that a helper cannot be trusted.
+            let team = team.filter(|team| !team.is_tainted());
+            let features =
+                backbone::extract_some(images, &sample.photos, source, &id, team, &mut watch);
             features.map(|features| probe_score(&features, &labels, &outputs, &sample.folds))
         };
+
+        let mut best = self.settings.clone();
         let mut best_score = score(0, &best)?;
-        for (round, trial) in (1..).zip(trials) {
+        for (round, trial) in (1..).zip(&self.trials) {
             let other = trial.apply(best.clone());
             let other_score = score(round, &other)?;
             tracing::debug!(best_score, other_score, "a trial of resolution or crop");
@@ -155,54 +197,52 @@ impl Reader<'_> {
     }
 }
 
-impl RunConfig {
-    /// The frames that may be chosen, so that the only decoding of a photo serves them all. A miss only costs time.
-    pub(super) fn frame_forecast(&self, fallback: Fallback) -> Arc<FrameForecast> {
-        let config = self.clone();
-        let networks = OnceLock::new();
-        Arc::new(move |photos| {
-            let networks = networks.get_or_init(|| config.networks(fallback).ok().flatten());
-            networks
-                .as_ref()
-                .map_or_else(Vec::new, |networks| config.likely_frames(networks, photos))
-        })
+/// The frames that may be chosen, so that the only decoding of a photo serves them all. A miss only costs time.
+pub(super) fn frame_forecast(env: &Env, request: &Request<'_>) -> Arc<FrameForecast> {
+    let (env, config, fallback) = (env.clone(), request.config.clone(), request.fallback);
+    let networks = OnceLock::new();
+    // The stage that needs an unknown network refuses it.
+    Arc::new(move |photos| match networks.get_or_init(|| config.networks(&env, fallback)) {
+        Ok(Some(networks)) => likely_frames(&config, networks, photos),
+        Ok(None) | Err(_) => Vec::new(),
+    })
+}
+
+fn likely_frames(config: &RunConfig, networks: &BackboneId, photos: &Outlook) -> Vec<Frame> {
+    let settings = &config.settings;
+    let tunes = settings.tune == Some(true);
+    let mut squares = Vec::new();
+    if !tunes || config.makes_quick_model_first() {
+        squares = backbone::likely_frames(networks, settings, photos);
+    }
+    let tuned =
+        networks.networks().filter_map(|network| pretrained_of(&network).for_tuning()).last();
+    if tunes && let Some(pretrained) = tuned {
+        let usual = settings.for_network(pretrained);
+        let may_enlarge = pretrained.uses_lora() && usual.resolution.is_none();
+        let enlarged = may_enlarge.then(|| Trial::Enlarge.apply(usual.clone()));
+        for settings in [usual].into_iter().chain(enlarged) {
+            let side = config.reading.image_size.unwrap_or_else(|| {
+                tuning_side(&settings, photos.usual_side, photos.training_photos)
+            });
+            squares.push(Frame::whole(side));
+        }
     }
 
-    fn likely_frames(&self, networks: &BackboneId, photos: &Outlook) -> Vec<Frame> {
-        let settings = &self.settings;
-        let tunes = settings.tune == Some(true);
-        let mut squares = Vec::new();
-        if !tunes || self.makes_quick_model_first() {
-            squares = backbone::likely_frames(networks, settings, photos);
-        }
-        let tuned =
-            networks.networks().filter_map(|network| pretrained_of(&network).for_tuning()).last();
-        if let Some(pretrained) = tuned.filter(|_| tunes) {
-            let usual = settings.for_network(pretrained);
-            let enlarged = (pretrained.uses_lora() && usual.resolution.is_none())
-                .then(|| Trial::Enlarge.apply(usual.clone()));
-            let side = |settings| {
-                self.reading.image_size.unwrap_or_else(|| {
-                    tuning_side(&settings, photos.usual_side, photos.training_photos)
-                })
-            };
-            squares.extend([usual].into_iter().chain(enlarged).map(side).map(Frame::whole));
-        }
-        let squeezes: &[bool] = match settings.crop {
-            Some(crops) => &[!crops],
-            None if settings.is_federated() || !photos.are_oblong => &[false],
-            None if photos.are_narrow => &[true],
-            None => &[false, true],
-        };
-        let mut frames = Vec::new();
-        for frame in squares
-            .iter()
-            .flat_map(|square| squeezes.iter().map(|is_squeezed| square.squeezed(*is_squeezed)))
-        {
+    let squeezes: &[bool] = match settings.crop {
+        Some(crops) => &[!crops],
+        None if settings.is_federated() || !photos.are_oblong => &[false],
+        None if photos.are_narrow => &[true],
+        None => &[false, true],
+    };
+    let mut frames = Vec::new();
+    for square in squares {
+        for is_squeezed in squeezes {
+            let frame = square.squeezed(*is_squeezed);
             if !frames.contains(&frame) {
                 frames.push(frame);
             }
         }
-        frames
     }
+    frames
 }

@@ -1,99 +1,146 @@
-//! From files to a run, in named stages. Every command, the page and the library take this way.
+//! From files to a run. Every command, the page and the library take this way.
 //!
-//! The run itself then trains, weighs a tuned model against the quick one, and evaluates.
+//! Each kind of job is a sequence of choices, which follow from the [`Request`] and the samples, and of calls to [`Work`].
+//! [`Compute`] does that work. For `--dry-run`, `Estimate` only tells what it would take.
+//!
+//! Rule: a cancellation is an error that no fallback accepts, so a cancelled job never makes a weaker choice.
 
 pub(crate) mod budget;
 mod cache_keys;
+mod changed_photos;
+mod checks;
+mod compute;
 mod continuing;
 pub(crate) mod cross_validation;
 #[cfg(feature = "cli")]
 pub(crate) mod dry_run;
+#[cfg(feature = "cli")]
+mod estimate;
+mod fallback;
 pub(crate) mod fine_tuning;
 mod forecast;
 mod framing;
-mod preparation;
-mod reader;
+mod journals;
+mod library;
+mod photos;
 mod request;
 mod run_files;
 mod samples;
 pub(crate) mod selection;
-mod texts;
+mod session;
+mod tables;
 mod trial;
 mod unseen;
+mod work;
+
+use std::path::Path;
 
 pub(crate) use self::{
-    forecast::USUAL_FEATURES, preparation::Pipeline, reader::Reader, request::DataRequest,
-    run_files::read_for, unseen::record_seen,
+    changed_photos::{following_changes, surviving_changes},
+    compute::{Compute, Networks},
+    fallback::UnlessCancelled,
+    forecast::USUAL_FEATURES,
+    request::{DataRequest, Request},
+    run_files::{read_for, samples_of},
+    samples::read_and_show,
+    unseen::{read_unseen, record_seen},
+    work::Work,
 };
-use crate::{
-    backbone::Team,
-    events::Stage,
-    spec::{Run, Task},
-    train::config::SpecArgsError,
-};
+use crate::{backbone::Team, data::Turn, events::Stage, spec::Run, train::config::SpecArgsError};
 
-impl Pipeline<'_> {
-    pub(crate) fn prepare(&self) -> Result<Run, SpecArgsError> {
-        self.check_resolution()?;
-        self.config.settings.typed_task().map_or(Ok(()), |task| self.check_task(task))?;
-        let stages = || self.reader.following_changes(&self.request.source, || self.stages());
-        let mut run = stages()?;
-        self.reader.team.iter().for_each(|team| team.end());
-        if self.reader.team.is_some_and(Team::is_tainted) {
-            // Nobody helps this time, and the cache has what this machine computed itself.
-            run = stages()?;
-        }
-        let mut run = self.hold_out_for_calibration(run)?;
-        self.check_memory(&run)?;
-        self.reader.keep_for_run(&self.request, &run.data);
-        run.data = run.data.without_originals();
-        self.begin_run(&run);
-        Ok(run)
+/// Reads the data, makes every choice that the settings leave open, and returns a run that is ready to train.
+pub(crate) fn prepare(request: &Request<'_>, work: &mut Compute<'_>) -> Result<Run, SpecArgsError> {
+    let env = work.env();
+    checks::check_resolution(env, request)?;
+    if let Some(task) = request.settings().typed_task() {
+        checks::check_task(request, task)?;
     }
 
-    fn check_task(&self, task: Task) -> Result<(), SpecArgsError> {
-        self.config.settings.check_for_task(task).map_err(SpecArgsError::Spec)
+    let source = &request.data.source;
+    let mut run = following_changes(work, source, |work| build(request, work))?;
+    if let Some(team) = work.team() {
+        team.end();
+    }
+    if work.team().is_some_and(Team::is_tainted) {
+        // A helper has sent wrong features. Nobody helps this time, and the cache has what this machine computed itself.
+        run = following_changes(work, source, |work| build(request, work))?;
     }
 
-    fn stages(&self) -> Result<Run, SpecArgsError> {
-        match &self.config.init {
-            Some(model) => self.continuing(model),
-            None if self.config.settings.tune == Some(true) => self.fine_tuning(),
-            None => self.training(),
-        }
+    let mut run = fine_tuning::baseline::hold_out_for_calibration(run)?;
+    checks::check_memory(env, &run)?;
+    work.session().keep_pixels(&request.data, &run.data);
+    run.data = run.data.without_originals();
+    work.session().begin_run(&run)?;
+    Ok(run)
+}
+
+/// The part of [`prepare`] that a dry run shares.
+fn build(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Run, SpecArgsError> {
+    match &request.config.init {
+        Some(model) => build_continuation(request, work, model),
+        None if request.tunes() => build_tuning(request, work),
+        None if request.is_table() => build_on_table(request, work),
+        None => build_on_images(request, work),
+    }
+}
+
+/// A new model of a table's rows, and of the features of its free text.
+fn build_on_table(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Run, SpecArgsError> {
+    let rows = samples::read_table(request, work)?;
+    let data = tables::encode(request, work, rows)?;
+    work.select(request.config.build_run(data)?, request.settings(), Stage::Train)
+}
+
+/// A new model of images or arrays: of a pretrained network's features, or else of the samples as they are.
+fn build_on_images(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Run, SpecArgsError> {
+    checks::check_features(work.env(), request)?;
+    photos::offer_default_weights(request, work);
+
+    let mut data = read_and_show(request, work)?;
+    if let Some(backbone) = photos::choose_backbone(request, work, &data)? {
+        photos::load(request, work, &backbone, &data, request.settings(), Stage::Train)?;
+        data = work.features(&request.data.source, data, &backbone, Turn::First)?;
     }
 
-    fn training(&self) -> Result<Run, SpecArgsError> {
-        let settings = &self.config.settings;
-        if self.is_table() {
-            return self.select(
-                self.config.build_run(self.read_table(|_| Ok(()))?)?,
-                settings,
-                Stage::Train,
-            );
-        }
-        self.check_features()?;
-        self.offer_default_weights();
-        let mut data = self.read_and_show()?;
-        if let Some(backbone) = self.choose_backbone(&data)? {
-            self.load(&backbone, &data, settings, Stage::Train)?;
-            data = self.features(&data, &backbone)?;
-        }
-        self.select(self.config.build_run(data)?, settings, Stage::Train)
-    }
+    work.select(request.config.build_run(data)?, request.settings(), Stage::Train)
+}
 
-    fn fine_tuning(&self) -> Result<Run, SpecArgsError> {
-        self.refuse_to_tune_a_table()?;
-        let network = self.network_to_tune()?;
-        self.warn_of_feature_only_photos(None);
-        self.reader.offer_weights(&network.networks);
-        let images = self.read_and_show()?;
-        let network = self.with_stronger_quick_model(network, &images)?;
-        let settings = self.frame_for_tuning(&network, &images)?;
-        let of_quick_model = self.load_for_tuning(&network, &images, &settings)?;
-        let run = self.resize(&network, &images, &settings)?;
-        let Some(backbone) = of_quick_model else { return self.start_from(network, run) };
-        self.reader.team.iter().for_each(|team| team.offer_photos(&run.data));
-        self.with_quick_model(run, self.features(&images, &backbone)?, &network.weights)
+/// `--tune`: a pretrained network learns from the photos. A quick model on their features usually comes first.
+fn build_tuning(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Run, SpecArgsError> {
+    tables::refuse_tuning(request, work)?;
+    let network = fine_tuning::choose_network(work.env(), request)?;
+    photos::warn_of_feature_only_photos(request, work, None);
+    work.offer_weights(&network.quick_networks);
+
+    let images = read_and_show(request, work)?;
+    let network = fine_tuning::with_stronger_quick_model(request, work, network, &images)?;
+    let settings = fine_tuning::choose_framing(request, work, &network, &images)?;
+    let quick_backbone = fine_tuning::load(request, work, &network, &images, &settings)?;
+    let tuning = fine_tuning::resize(request, work, &network, &images, &settings)?;
+    let Some(backbone) = quick_backbone else {
+        return fine_tuning::begin_without_quick_model(request, work, &network, tuning);
+    };
+
+    if let Some(team) = work.team() {
+        team.offer_photos(&tuning.data);
     }
+    let features = work.features(&request.data.source, images, &backbone, Turn::First)?;
+    fine_tuning::begin_with_quick_model(request, work, &network, tuning, features)
+}
+
+/// `--init`: the run starts from the model in a file, and reads its samples as that model did.
+fn build_continuation(
+    request: &Request<'_>,
+    work: &mut dyn Work<'_>,
+    path: &Path,
+) -> Result<Run, SpecArgsError> {
+    let initial = continuing::open(request, work, path)?;
+    photos::warn_of_feature_only_photos(request, work, initial.spec().form.backbone());
+    checks::check_inherited(work.env(), request, initial.spec())?;
+
+    let data = continuing::read(request, work, initial.spec())?;
+    checks::check_task(request, data.task())?;
+
+    let (run, settings) = continuing::inherit(request, initial.spec(), data)?;
+    continuing::begin(work, initial, run, &settings)
 }

@@ -1,12 +1,78 @@
-//! The one value that says which files are read, and how.
+//! What a preparation is asked for, and what follows from that before any file is read.
 
+use super::forecast::JobKind;
 use crate::{
-    backbone::causes_in_settings,
-    data::{DataError, Hints, Reading, Rules, Source, SplitPlan},
-    spec::Spec,
+    backbone::{
+        self, Fallback, FeaturesError, PixelCause, causes_in_settings, pixel_causes, unpinned_names,
+    },
+    data::{BackboneId, Data, DataError, Hints, Reading, Rules, Source, SplitPlan},
+    env::Env,
+    events::Stage,
+    spec::{Features, Problem, Run, Spec, SpecBuilder, pretrained_of},
     train::config::{RunConfig, SpecArgsError, with_target},
 };
 
+/// The run that is asked for.
+pub(crate) struct Request<'a> {
+    pub(super) config: &'a RunConfig,
+    pub(super) data: DataRequest,
+    /// Whether the network of an earlier version may stand in for a missing default.
+    pub(super) fallback: Fallback,
+}
+
+impl<'a> Request<'a> {
+    pub(crate) fn new(config: &'a RunConfig, fallback: Fallback) -> Result<Self, DataError> {
+        Ok(Self { config, data: DataRequest::from_flags(config, None)?, fallback })
+    }
+
+    pub(super) fn settings(&self) -> &'a SpecBuilder {
+        &self.config.settings
+    }
+
+    pub(super) fn tunes(&self) -> bool {
+        self.settings().tune == Some(true)
+    }
+
+    pub(super) fn is_table(&self) -> bool {
+        matches!(self.data.source, Source::Csv { .. })
+    }
+
+    /// The network that `--features` names, unless that is `none`.
+    pub(super) fn typed_network(&self) -> Option<&'a Features> {
+        self.settings().features.as_ref().filter(|asked| **asked != Features::None)
+    }
+
+    /// The hints for a new model's files. A detailed reading makes several inputs of a number.
+    pub(super) fn hints(&self, is_detailed: bool) -> Hints {
+        let ignored = self.settings().ignore.clone().unwrap_or_default();
+        Hints { ignored, is_detailed, ..self.data.hints.clone() }
+    }
+
+    pub(super) fn job_kind(&self) -> JobKind {
+        let may_be_photos = matches!(self.data.source, Source::Folder { .. })
+            && causes_in_settings(self.settings(), &self.config.reading).is_empty();
+        JobKind {
+            has_network: self.tunes() || may_be_photos,
+            run: Some(if self.tunes() { Stage::FineTune } else { Stage::Train }),
+        }
+    }
+
+    /// Whether these samples go through a pretrained network for photos.
+    pub(super) fn needs_photo_network(&self, data: &Data) -> bool {
+        if self.tunes() {
+            return true;
+        }
+        if data.backbone().is_some() || self.is_table() {
+            return false;
+        }
+        match &self.settings().features {
+            Some(typed) => *typed != Features::None,
+            None => pixel_causes(self.settings(), &self.config.reading, data).is_empty(),
+        }
+    }
+}
+
+/// Says which files are read, and how.
 #[derive(Clone, Debug)]
 pub(crate) struct DataRequest {
     pub(crate) source: Source,
@@ -15,7 +81,7 @@ pub(crate) struct DataRequest {
 }
 
 impl DataRequest {
-    /// As the flags say, and otherwise as the initial model's files were read.
+    /// Reads as the flags say, and otherwise as the initial model's files were read.
     pub(crate) fn from_flags(
         config: &RunConfig,
         initial: Option<&Spec>,
@@ -36,13 +102,13 @@ impl DataRequest {
         Ok(Self { source: config.source()?, reading: config.reading.clone(), hints })
     }
 
-    /// As the files of this run or model were read.
+    /// Reads as this run or model did.
     pub(crate) fn from_spec(spec: &Spec, source: Source, reading: Reading) -> Self {
         let reading = Reading { test_share: reading.test_share.or(spec.test_share()), ..reading };
         Self { source, reading, hints: spec.hints() }
     }
 
-    /// With other columns of 0 and 1 than a model has recorded, if any are named.
+    /// Takes other columns of 0 and 1 than a model has recorded, if any are named.
     pub(crate) fn with_label_columns(mut self, columns: &[String]) -> Self {
         if !columns.is_empty() {
             self.hints.label = None;
@@ -51,7 +117,7 @@ impl DataRequest {
         self
     }
 
-    /// With another label column than a model has recorded.
+    /// Takes another label column than a model has recorded.
     pub(crate) fn with_target(mut self, target: Option<&str>) -> Result<Self, SpecArgsError> {
         self.source = with_target(self.source, target)?;
         if target.is_some() {
@@ -77,5 +143,101 @@ impl DataRequest {
 
     pub(super) fn with_rules(&self, rules: Rules) -> Self {
         self.with_hints(Hints { rules, ..self.hints.clone() })
+    }
+}
+
+impl RunConfig {
+    pub(crate) fn has_table(&self) -> bool {
+        matches!(self.source(), Ok(Source::Csv { .. }))
+    }
+
+    /// Whether `--features` names a repository of which nothing is known before its download.
+    pub(crate) fn names_new_network(&self) -> bool {
+        self.settings.features.iter().any(|asked| !unpinned_names(asked).is_empty())
+    }
+
+    /// The pretrained networks that the flags mean before any photo is seen.
+    pub(super) fn networks(
+        &self,
+        env: &Env,
+        fallback: Fallback,
+    ) -> Result<Option<BackboneId>, FeaturesError> {
+        match &self.settings.features {
+            Some(asked) => backbone::resolve(asked, fallback),
+            None if self.settings.tune == Some(true) && self.rules_out_lora().is_some() => {
+                Ok(Some(backbone::resnet_weights(fallback)))
+            }
+            None => Ok(Some(backbone::default_weights(fallback))),
+        }
+    }
+
+    /// Whether a tuning may have a quick model to be compared with.
+    pub(super) fn may_compare(&self) -> bool {
+        self.settings.compare != Some(false) && !self.settings.is_federated()
+    }
+
+    /// Whether a tuning with these flags is likely to need the features of its photos.
+    pub(crate) fn makes_quick_model_first(&self) -> bool {
+        self.init.is_none()
+            && self.may_compare()
+            && self.rules_out_lora().is_none()
+            && self.settings.features != Some(Features::Resnet18)
+    }
+
+    /// The flag because of which the default network is not tuned.
+    pub(super) fn rules_out_lora(&self) -> Option<&'static str> {
+        let default = backbone::default_weights(Fallback::Refused);
+        let tuned = default.networks().last().map(|network| pretrained_of(&network));
+        let cannot_read = tuned
+            .zip(self.reading.image_size)
+            .is_some_and(|(tuned, side)| !tuned.sides().contains(&side));
+        self.settings.rules_out_adapters().or(cannot_read.then_some("--image-size"))
+    }
+
+    /// Whether the result of a tuning is the mean of the tuned model and the quick one.
+    pub(super) fn averages(&self, spec: &Spec) -> bool {
+        self.settings.resolved_defaults().photos.ensemble || !spec.target().is_class()
+    }
+
+    /// The settings that the quick model shares with the tuning.
+    pub(super) fn quick_settings(&self) -> SpecBuilder {
+        let mut plain = Spec::builder();
+        plain.defaults = self.settings.defaults;
+        plain.balance = self.settings.balance;
+        let defaults = self.settings.resolved_defaults().photos;
+        plain.adjust_logits =
+            self.settings.adjust_logits.or((!defaults.adjust_logits).then_some(false));
+        plain.probe_fits = self.settings.probe_fits.or((!defaults.several_probe_fits).then_some(1));
+        plain.crop = self.settings.crop;
+        plain.probe_init = self.settings.probe_init;
+        plain.classes = self.settings.classes;
+        plain
+    }
+
+    /// The run of these settings on `data`, before any trial.
+    pub(in crate::train) fn build_run(&self, data: Data) -> Result<Run, SpecArgsError> {
+        self.settings.check(data.clone()).map_err(|mut error| {
+            if matches!(error.problem, Problem::Input { .. })
+                && pixel_causes(&self.settings, &self.reading, &data) == [PixelCause::DenseLayers]
+                && data.are_images()
+            {
+                error.problem = Problem::PhotoInput { pixels: data.shape().values() };
+            }
+            SpecArgsError::Spec(error)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_tuned_network_has_to_read_the_image_size() {
+        for (side, suits) in [(32, false), (224, true), (300, true), (449, false)] {
+            let mut config = RunConfig::default();
+            config.reading.image_size = Some(side);
+            assert_eq!(config.rules_out_lora().is_none(), suits, "{side}");
+        }
     }
 }

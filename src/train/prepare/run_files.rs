@@ -2,156 +2,192 @@
 //!
 //! Rule: the run's own files get their original split, also if an earlier version read them in another way.
 
-use super::{forecast::JobKind, reader::Reader, request::DataRequest};
+use super::{
+    changed_photos::surviving_changes, compute::Compute, fallback::UnlessCancelled as _,
+    request::DataRequest, work::Work,
+};
 use crate::{
     backbone::{FeaturesError, PhotoStorage, pooled::Pooled},
     data::{BackboneId, Data, Hints, PRIVATE, Reading, Rules, Source, SplitRule, Turn, kind_of},
+    env::Env,
     events::EventSink,
     spec::Spec,
 };
 
 /// Reads files with the options of the run `spec`.
 pub(crate) fn read_for(
+    env: &Env,
     spec: &Spec,
     source: &Source,
     reading: Reading,
     sink: &mut dyn EventSink,
 ) -> Result<Data, FeaturesError> {
-    Reader::for_spec(spec, sink).read_files_of(spec, source, reading)
+    let mut request = DataRequest::from_spec(spec, source.clone(), reading);
+    request.hints.is_federated = spec.data.starts_with(PRIVATE);
+
+    let mut work = Compute::for_spec(env, spec, sink);
+    let data = surviving_changes(&mut work, source, |work| samples_of(work, spec, &request))?;
+    Ok(in_classes_of(spec, data))
 }
 
-impl<'a> Reader<'a> {
-    pub(crate) fn for_spec(spec: &Spec, sink: &'a mut dyn EventSink) -> Self {
-        let reader =
-            Self::new(JobKind { has_network: spec.form.frame().is_some(), run: None }, sink);
-        reader.expect_frame_of(spec);
-        reader
+/// The samples that the run `spec` makes of these files.
+pub(crate) fn samples_of(
+    work: &mut dyn Work<'_>,
+    spec: &Spec,
+    request: &DataRequest,
+) -> Result<Data, FeaturesError> {
+    let source = &request.source;
+    if let Some(pooled) = Pooled::find(source)
+        && spec.form.backbone() == Some(pooled.backbone())
+    {
+        return pooled_samples_of(work, spec, &pooled, request);
     }
 
-    pub(super) fn expect_frame_of(&self, spec: &Spec) {
-        let frame = spec.form.frame();
-        self.expect_frames(std::sync::Arc::new(move |_| frame.into_iter().collect()));
+    let request = request.with_reading(request.reading.clone().or(spec.form.reading(source)));
+    let mut found =
+        with_or_without_recorded_choices(spec, &request, |request| read_set(work, spec, request))
+            .unless_cancelled()?;
+    let mut earlier = earlier_rules(spec, source, found.as_ref().ok());
+    if request.hints.split.rule == SplitRule::Stable {
+        earlier.retain(|rules| *rules == Rules::V06);
     }
 
-    pub(crate) fn read_files_of(
-        &self,
-        spec: &Spec,
-        source: &Source,
-        reading: Reading,
-    ) -> Result<Data, FeaturesError> {
-        let mut request = DataRequest::from_spec(spec, source.clone(), reading);
-        request.hints.is_federated = spec.data.starts_with(PRIVATE);
-        let data = self.surviving_changes(source, || self.read_for(spec, &request))?;
-        Ok(in_classes_of(spec, data))
-    }
-
-    /// The samples that the run `spec` makes of these files.
-    pub(crate) fn read_for(
-        &self,
-        spec: &Spec,
-        request: &DataRequest,
-    ) -> Result<Data, FeaturesError> {
-        let source = &request.source;
-        let is_stable = request.hints.split.rule == SplitRule::Stable;
-        if let Some(pooled) =
-            Pooled::find(source).filter(|pooled| spec.form.backbone() == Some(pooled.backbone()))
-        {
-            let by = |rules| self.read_pooled(&pooled, &request.with_rules(rules));
-            let found = by(Rules::Current);
-            if is_stable || found.as_ref().is_ok_and(|data| data.has_id(&spec.data)) {
-                return found;
-            }
-            return by(Rules::V03).ok().filter(|data| data.has_id(&spec.data)).map_or(found, Ok);
-        }
-        let request = request.with_reading(request.reading.clone().or(spec.form.reading(source)));
-        let read = |request: &DataRequest| match spec.form.is_fine_tuning() {
-            true => Ok(in_classes_of(spec, self.read_previews(request)?)),
-            false => Ok(self.read(request)?),
-        };
-        let found = read(&request).or_else(|error| {
-            without_recorded_choices(spec, &request.hints)
-                .map_or(Err(error), |hints| read(&request.with_hints(hints)))
-        });
-        let mut earlier = earlier_rules(spec, source, found.as_ref().ok());
-        earlier.retain(|rules| !is_stable || *rules == Rules::V06);
-        // Features and photos take long, so they are first made only of sets that have the run's classes.
-        let is_plain = !spec.form.is_fine_tuning() && spec.form.backbone().is_none();
-        let may_be_own =
-            |data: &Data| is_plain || data.names() == spec.form.names(spec.network.classes);
-        let (found, waiting) = match found {
-            Ok(data) if !may_be_own(&data) => (Ok(data), true),
-            found => (found.and_then(|data| self.as_samples(spec, data, source)), false),
-        };
-        if !waiting
-            && found.as_ref().is_ok_and(|data| earlier.is_empty() || data.has_id(&spec.data))
-        {
+    // Features and photos take long, so they are first made only of sets that have the run's classes.
+    let is_put_off = found.as_ref().is_ok_and(|data| !may_be_own(spec, data));
+    if !is_put_off {
+        found = found.and_then(|data| as_samples(work, spec, data, source)).unless_cancelled()?;
+        if found.as_ref().is_ok_and(|data| earlier.is_empty() || data.has_id(&spec.data)) {
             return found;
         }
-        for rules in earlier {
-            let data = read(&request.with_rules(rules)).ok().filter(may_be_own);
-            let data = data.and_then(|data| self.as_samples(spec, data, source).ok());
-            if let Some(own) = data.filter(|data| data.has_id(&spec.data)) {
-                return Ok(own);
-            }
-        }
-        if waiting { self.as_samples(spec, found?, source) } else { found }
     }
 
-    /// What the run takes as samples: the set as it was read, its features, or its photos.
-    fn as_samples(&self, spec: &Spec, data: Data, source: &Source) -> Result<Data, FeaturesError> {
-        match (spec.form.backbone(), spec.form.frame()) {
-            (Some(backbone), _) => self.features_for(spec, data, source, backbone),
-            (None, Some(frame)) => {
-                let photos = self.resize(source, &data, frame, PhotoStorage::of_run(spec))?;
-                Ok(photos.with_unresized(spec.is_averaged().then_some(data)))
-            }
-            (None, None) => match data.texts().and(spec.form.text_encoder()) {
-                Some(id) => self.text_features(data, id)?.with_inputs(spec.form.table.clone()),
-                None => Ok(data),
-            },
-        }
-    }
-
-    /// The features of photos. A run of version 0.2.0 gets those that its data id names, so that it can go on.
-    fn features_for(
-        &self,
-        spec: &Spec,
-        photos: Data,
-        source: &Source,
-        backbone: &BackboneId,
-    ) -> Result<Data, FeaturesError> {
-        let data = self.features(source, photos.clone(), backbone, Turn::First)?;
-        let steps = u64::from(data.shape().train).checked_div(spec.network.batch_size as u64);
-        let may_be_own = data.kind() == kind_of(&spec.data)
-            && steps == Some(spec.network.steps_per_epoch)
-            && data.names() == spec.form.names(spec.network.classes);
-        if data.has_id(&spec.data)
-            || !may_be_own
-            || backbone.side().is_some()
-            || !photos.has_turned_files()
+    // Rules under which the files give no samples are not the run's.
+    for rules in earlier {
+        if let Ok(data) = read_set(work, spec, &request.with_rules(rules)).unless_cancelled()?
+            && may_be_own(spec, &data)
+            && let Ok(data) = as_samples(work, spec, data, source).unless_cancelled()?
+            && data.has_id(&spec.data)
         {
             return Ok(data);
         }
-        let earlier = self.features(source, photos, backbone, Turn::Last)?;
-        Ok(if earlier.has_id(&spec.data) { earlier } else { data })
+    }
+    if is_put_off { as_samples(work, spec, found?, source) } else { found }
+}
+
+fn pooled_samples_of(
+    work: &mut dyn Work<'_>,
+    spec: &Spec,
+    pooled: &Pooled,
+    request: &DataRequest,
+) -> Result<Data, FeaturesError> {
+    let found = work.read_pooled(pooled, &request.with_rules(Rules::Current)).unless_cancelled()?;
+    if request.hints.split.rule == SplitRule::Stable
+        || found.as_ref().is_ok_and(|data| data.has_id(&spec.data))
+    {
+        return found;
+    }
+    match work.read_pooled(pooled, &request.with_rules(Rules::V03)).unless_cancelled()? {
+        Ok(earlier) if earlier.has_id(&spec.data) => Ok(earlier),
+        _ => found,
     }
 }
 
-/// Other files than the training's may lack its list or its column of groups. `None` if that changes nothing.
-pub(super) fn without_recorded_choices(spec: &Spec, hints: &Hints) -> Option<Hints> {
+/// The set before any network has seen it.
+fn read_set(
+    work: &mut dyn Work<'_>,
+    spec: &Spec,
+    request: &DataRequest,
+) -> Result<Data, FeaturesError> {
+    if spec.form.is_fine_tuning() {
+        Ok(in_classes_of(spec, work.read_previews(request)?))
+    } else {
+        Ok(work.read(request)?)
+    }
+}
+
+/// Whether it is worth making the run's samples of this set.
+fn may_be_own(spec: &Spec, data: &Data) -> bool {
+    let is_plain = !spec.form.is_fine_tuning() && spec.form.backbone().is_none();
+    is_plain || data.names() == spec.form.names(spec.network.classes)
+}
+
+/// What the run takes as samples: the set as it was read, its features, or its photos.
+fn as_samples(
+    work: &mut dyn Work<'_>,
+    spec: &Spec,
+    data: Data,
+    source: &Source,
+) -> Result<Data, FeaturesError> {
+    match (spec.form.backbone(), spec.form.frame()) {
+        (Some(backbone), _) => features_for(work, spec, data, source, backbone),
+        (None, Some(frame)) => {
+            let photos = work.resize(source, &data, frame, PhotoStorage::of_run(spec))?;
+            Ok(photos.with_unresized(spec.is_averaged().then_some(data)))
+        }
+        (None, None) => match data.texts().and(spec.form.text_encoder()) {
+            Some(id) => work.text_features(data, id)?.with_inputs(spec.form.table.clone()),
+            None => Ok(data),
+        },
+    }
+}
+
+/// The features of photos. A run of version 0.2.0 gets those that its data id names, so that it can go on.
+fn features_for(
+    work: &mut dyn Work<'_>,
+    spec: &Spec,
+    photos: Data,
+    source: &Source,
+    backbone: &BackboneId,
+) -> Result<Data, FeaturesError> {
+    let data = work.features(source, photos.clone(), backbone, Turn::First)?;
+    let steps = u64::from(data.shape().train).checked_div(spec.network.batch_size as u64);
+    let may_be_own = data.kind() == kind_of(&spec.data)
+        && steps == Some(spec.network.steps_per_epoch)
+        && data.names() == spec.form.names(spec.network.classes);
+    if data.has_id(&spec.data)
+        || !may_be_own
+        || backbone.side().is_some()
+        || !photos.has_turned_files()
+    {
+        return Ok(data);
+    }
+
+    let earlier = work.features(source, photos, backbone, Turn::Last)?;
+    Ok(if earlier.has_id(&spec.data) { earlier } else { data })
+}
+
+/// Calls `read`. Other files than the training's may lack its list or its column of groups, so after an error it tries
+/// again without those.
+pub(super) fn with_or_without_recorded_choices(
+    spec: &Spec,
+    request: &DataRequest,
+    mut read: impl FnMut(&DataRequest) -> Result<Data, FeaturesError>,
+) -> Result<Data, FeaturesError> {
+    let found = read(request).unless_cancelled()?;
+    if found.is_err()
+        && let Some(hints) = without_recorded_choices(spec, &request.hints)
+    {
+        return read(&request.with_hints(hints));
+    }
+    found
+}
+
+/// `None` if that changes nothing.
+fn without_recorded_choices(spec: &Spec, hints: &Hints) -> Option<Hints> {
     let recorded = spec.hints();
-    let labels = hints.labels.filter(|_| hints.labels != recorded.labels);
-    let group_by = hints.group_by.clone().filter(|_| hints.group_by != recorded.group_by);
-    let label = hints
-        .label
-        .clone()
-        .filter(|_| !spec.form.table.is_empty() || hints.label != recorded.label);
-    (label != hints.label || labels != hints.labels || group_by != hints.group_by).then(|| Hints {
-        label,
-        labels,
-        group_by,
-        ..hints.clone()
-    })
+    let mut open = hints.clone();
+    if hints.labels == recorded.labels {
+        open.labels = None;
+    }
+    if hints.group_by == recorded.group_by {
+        open.group_by = None;
+    }
+    if spec.form.table.is_empty() && hints.label == recorded.label {
+        open.label = None;
+    }
+    let differs =
+        open.label != hints.label || open.labels != hints.labels || open.group_by != hints.group_by;
+    differs.then_some(open)
 }
 
 /// A machine of a federated run need not have samples of every class.
@@ -163,17 +199,18 @@ fn in_classes_of(spec: &Spec, data: Data) -> Data {
         && data.shape().train > 0
         && !data.is_drawn()
         && data.names() != names;
-    differs.then(|| data.with_classes(&names)).flatten().unwrap_or(data)
+    if differs { data.with_classes(&names).unwrap_or(data) } else { data }
 }
 
 /// The rules of earlier versions under which the files may be the run's set, and another than `found`.
 fn earlier_rules(spec: &Spec, source: &Source, found: Option<&Data>) -> Vec<Rules> {
     let is_table = matches!(source, Source::Csv { .. });
-    if !is_table && !matches!(source, Source::Folder { .. })
+    if !matches!(source, Source::Csv { .. } | Source::Folder { .. })
         || found.is_some_and(|data| data.kind() != kind_of(&spec.data))
     {
         return Vec::new();
     }
+
     // Only a second read can tell an earlier split from other files of the same kind.
     let may_be_split = found.is_none_or(|data| data.shape().train > 0);
     let has_changed =

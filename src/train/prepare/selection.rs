@@ -6,17 +6,20 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::{
+    checks::{check_memory, check_memory_for},
+    cross_validation,
     forecast::{checkpoint_seconds, training_seconds},
-    preparation::Pipeline,
-    trial::{Findings, StageWatch, TrainingFold},
+    session::Session,
+    trial::{Findings, StageWatch, TrainingFold, TrialError},
 };
 use crate::{
     data::{Column, Data, Fold},
-    events::{Stage, notes::note},
+    env::Env,
+    events::Stage,
     ff::{Inline, Objective, Pretrained, Workers, epoch_order},
     model::OodDetector,
-    spec::{Placement, Run, Spec, SpecBuilder},
-    system::pool::Pool,
+    spec::{Placement, Run, Spec, SpecBuilder, SpecError},
+    system::{context::Cancelled, pool::Pool},
     train::config::SpecArgsError,
 };
 
@@ -43,7 +46,7 @@ const PHOTO_MACS: u64 = 1_000_000_000;
 /// The scores of a fold that a temperature is fitted to, and the memory of each.
 const MAX_SCORES: usize = 10_000_000;
 const SCORE_BYTES: usize = 20;
-/// The same for labels and numbers.
+/// The outputs of a fold that calibrate labels and numbers.
 const MAX_OUTPUTS: usize = 1_000_000;
 
 /// The shortest trial.
@@ -60,8 +63,8 @@ pub(crate) fn chooses_epochs(spec: &Spec) -> bool {
     applies(spec) && !spec.form.table.is_empty()
 }
 
-/// Commands that spell out a run of version 0.2.0 must still name that run, so its inputs are excluded.
-fn applies(spec: &Spec) -> bool {
+/// Whether such a run gets trials. Commands that spell out a run of version 0.2.0 must still name that run, so its inputs are excluded.
+pub(super) fn applies(spec: &Spec) -> bool {
     // Convolutions answer held-out samples in their own last steps.
     if spec.target().needs_validation() {
         return !spec.network.layers.is_convolutional();
@@ -83,18 +86,20 @@ pub(super) struct FitSeconds {
 }
 
 impl FitSeconds {
-    pub(super) fn new(run: &Run, threads: usize) -> Self {
-        let one = training_seconds(run, 1);
-        let all = if threads == 1 { one } else { training_seconds(run, threads) };
+    pub(super) fn new(env: &Env, run: &Run, threads: usize) -> Self {
+        let one = training_seconds(env, run, 1);
+        let all = if threads == 1 { one } else { training_seconds(env, run, threads) };
         let folds = match folds_used(run) {
             _ if !applies(&run.spec) => 0.0,
             1 => all,
             folds => one * folds.div_ceil(threads) as f64,
         };
-        let lengths = match chooses_epochs(&run.spec) {
-            _ if is_too_long(run) => 1.0 / BRIEF as f64,
-            true => 2.0,
-            false => 1.0,
+        let lengths = if is_too_long(run) {
+            1.0 / BRIEF as f64
+        } else if chooses_epochs(&run.spec) {
+            2.0
+        } else {
+            1.0
         };
         Self {
             one,
@@ -109,121 +114,104 @@ impl FitSeconds {
     }
 }
 
-impl Pipeline<'_> {
-    /// For the trials, for the stage `training` that follows them, and for a review.
-    pub(super) fn forecast_trials(&self, run: &Run, training: Stage) {
-        let progress = &self.reader.progress;
-        let threads = Pool::default_threads(1);
-        let FitSeconds { one, all, stored, trials } = FitSeconds::new(run, threads);
-        progress.forecast(Stage::Select, trials);
-        if training == Stage::QuickModel {
-            return progress.forecast(training, stored + LEARNT_SHARE * all);
-        }
-        progress.forecast(training, stored);
-        if run.data.backbone().is_some() {
-            progress.forecast(
-                Stage::Review,
-                LEARNT_SHARE * one * super::cross_validation::FOLDS.div_ceil(threads) as f64,
-            );
-        }
+/// Forecasts the trials, the stage `training` that follows them, and a review.
+pub(super) fn forecast_trials(
+    Session { env, progress, .. }: &Session<'_>,
+    run: &Run,
+    training: Stage,
+) {
+    let threads = env.threads();
+    let FitSeconds { one, all, stored, trials } = FitSeconds::new(env, run, threads);
+    progress.forecast(Stage::Select, trials);
+    if training == Stage::QuickModel {
+        return progress.forecast(training, stored + LEARNT_SHARE * all);
     }
 
-    /// Fails if their memory is lacking, and says so if the run is too long for any.
-    pub(super) fn check_trials(&self, run: &Run) -> Result<(), SpecArgsError> {
-        match folds_used(run) {
-            0 if run.data.shape().train >= MIN_SAMPLES => {
-                self.reader.progress.with_sink(|sink| note(sink, UNCALIBRATED))
-            }
-            folds => {
-                let scores = (run.data.train_split().count() / FOLDS)
-                    .saturating_mul(run.spec.network.classes)
-                    .min(MAX_SCORES);
-                let fold_bytes = run.data.loaded_bytes() + (scores * SCORE_BYTES) as u64;
-                self.check_memory_for(
-                    run,
-                    folds.min(Pool::default_threads(1)),
-                    folds as u64 * fold_bytes,
-                )?;
-            }
-        }
-        Ok(())
-    }
-
-    pub(super) fn stage_watch(&self) -> impl Fn(Stage, usize, usize) -> bool + Sync {
-        let progress = &self.reader.progress;
-        move |stage, done, of| {
-            progress.report(stage, done, of);
-            true
-        }
-    }
-
-    /// The cross-validated loss of a brief run of the default recipe on these samples; `None` if they get no trials.
-    pub(super) fn default_loss(&self, data: &Data) -> Result<Option<f64>, SpecArgsError> {
-        let Some(run) = Spec::builder().check(data.clone()).ok().filter(|run| folds_used(run) > 0)
-        else {
-            return Ok(None);
-        };
-        self.check_trials(&run)?;
-        let pool = Pool::new(Pool::default_threads(1));
-        // How many such trials follow is not known, so they have no count.
-        let watch = self.stage_watch();
-        let epochs = match self.config.settings.resolved_defaults().brief_text_trials {
-            true => vec![run.spec.epochs.div_ceil(BRIEF)],
-            false => lengths(&run, true),
-        };
-        Ok(best_trial(&run, &epochs, &pool, &|stage, _, _| watch(stage, 0, 0))
-            .map(|(_, fit)| fit.loss))
-    }
-
-    /// The run with what its trials found. `settings` are those that built it, and `training` is its stage.
-    pub(super) fn select(
-        &self,
-        mut run: Run,
-        settings: &SpecBuilder,
-        training: Stage,
-    ) -> Result<Run, SpecArgsError> {
-        self.check_memory(&run)?;
-        if !applies(&run.spec) {
-            // Adapters cannot be timed without their network.
-            let uses_lora =
-                run.spec.network.layers.pretrained().is_some_and(|network| network.uses_lora());
-            if self.reader.is_dry() && !uses_lora {
-                self.forecast_trials(&run, training);
-            }
-            return Ok(run);
-        }
-        self.check_trials(&run)?;
-        self.forecast_trials(&run, training);
-        if self.reader.is_dry() {
-            return Ok(run);
-        }
-        let pool = Pool::new(Pool::default_threads(1));
-        let best =
-            best_trial(&run, &lengths(&run, settings.epochs.is_none()), &pool, &self.stage_watch());
-        if let Some(&(epochs, _)) = best.as_ref().filter(|_| !is_too_long(&run))
-            && let Ok(spec) = settings.clone().epochs(epochs).build(&run.data)
-        {
-            let is_shorter = epochs < run.spec.epochs;
-            let target = run.spec.target().clone();
-            run.spec = spec;
-            run.spec.set_target(target);
-            if is_shorter {
-                self.forecast_trials(&run, training);
-            }
-        }
-        record_findings(&mut run, best.map(|(_, fit)| fit));
-        Ok(run)
+    progress.forecast(training, stored);
+    if run.data.backbone().is_some() {
+        let rounds = cross_validation::FOLDS.div_ceil(threads);
+        progress.forecast(Stage::Review, LEARNT_SHARE * one * rounds as f64);
     }
 }
 
-/// [`Pipeline::select`] for a run on features, whose length no trial changes.
-pub(super) fn calibrate(run: &mut Run, pool: &Pool, watch: &StageWatch<'_>) {
-    if applies(&run.spec) {
-        record_findings(
-            run,
-            best_trial(run, &lengths(run, false), pool, watch).map(|(_, fit)| fit),
-        );
+/// Fails if the memory for the trials is lacking, and says so if the run is too long for any.
+pub(super) fn check_trials(session: &Session<'_>, run: &Run) -> Result<(), SpecArgsError> {
+    let folds = folds_used(run);
+    if folds == 0 && run.data.shape().train >= MIN_SAMPLES {
+        session.note(UNCALIBRATED);
+        return Ok(());
     }
+
+    let held_out = run.data.train_split().count() / FOLDS;
+    let scores = held_out.saturating_mul(run.spec.network.classes).min(MAX_SCORES);
+    let fold_bytes = run.data.loaded_bytes() + (scores * SCORE_BYTES) as u64;
+    check_memory_for(session.env, run, folds.min(session.env.threads()), folds as u64 * fold_bytes)
+}
+
+/// The cross-validated loss of the default recipe on these samples; `None` if they get no trials.
+pub(super) fn default_loss(
+    session: &Session<'_>,
+    data: &Data,
+    is_brief: bool,
+) -> Result<Option<f64>, SpecArgsError> {
+    let run = match Spec::builder().check(data.clone()) {
+        Ok(run) if folds_used(&run) > 0 => run,
+        Ok(_) | Err(SpecError { .. }) => return Ok(None),
+    };
+    check_trials(session, &run)?;
+
+    let epochs = if is_brief { vec![run.spec.epochs.div_ceil(BRIEF)] } else { lengths(&run, true) };
+    // How many such trials follow is not known, so they have no count.
+    let progress = &session.progress;
+    let best =
+        best_trial(&run, &epochs, &session.env.pool(), &|stage, _, _| progress.begin(stage))?;
+    Ok(best.map(|(_, findings)| findings.loss))
+}
+
+/// The run with what its trials find. `settings` are those that built it, and `training` is its stage.
+pub(super) fn select(
+    session: &Session<'_>,
+    mut run: Run,
+    settings: &SpecBuilder,
+    training: Stage,
+) -> Result<Run, SpecArgsError> {
+    check_memory(session.env, &run)?;
+    if !applies(&run.spec) {
+        return Ok(run);
+    }
+    check_trials(session, &run)?;
+    forecast_trials(session, &run, training);
+
+    let lengths = lengths(&run, settings.epochs.is_none());
+    let best = best_trial(&run, &lengths, &session.env.pool(), &session.stage_watch())?;
+    // If the settings do not allow the best length, the run keeps its own.
+    if let Some((epochs, _)) = best
+        && !is_too_long(&run)
+        && let Ok(spec) = settings.clone().epochs(epochs).build(&run.data)
+    {
+        let is_shorter = epochs < run.spec.epochs;
+        let target = run.spec.target().clone();
+        run.spec = spec;
+        run.spec.set_target(target);
+        if is_shorter {
+            forecast_trials(session, &run, training);
+        }
+    }
+    record_findings(&mut run, best.map(|(_, findings)| findings));
+    Ok(run)
+}
+
+/// [`select`] for a run on features, whose length no trial changes.
+pub(super) fn calibrate(
+    run: &mut Run,
+    pool: &Pool,
+    watch: &StageWatch<'_>,
+) -> Result<(), Cancelled> {
+    if applies(&run.spec) {
+        let best = best_trial(run, &lengths(run, false), pool, watch)?;
+        record_findings(run, best.map(|(_, findings)| findings));
+    }
+    Ok(())
 }
 
 fn record_findings(run: &mut Run, findings: Option<Findings>) {
@@ -231,6 +219,7 @@ fn record_findings(run: &mut Run, findings: Option<Findings>) {
         run.spec.edit(|extensions| extensions.temperature = temperature);
         run.spec.set_target(target);
     }
+
     if let Some(backbone) = run.spec.form.backbone() {
         // A run without a record has to keep the id that earlier versions gave it.
         let fit = if run.spec.split_record().is_some() {
@@ -242,6 +231,7 @@ fn record_findings(run: &mut Run, findings: Option<Findings>) {
             .map(|detector| detector.to_text());
         run.spec.edit(|extensions| extensions.ood_detector = ood_detector);
     }
+
     // The names of the classes, or a very wide network, may have taken the room.
     if run.spec.is_too_long() {
         run.spec.edit(|extensions| extensions.ood_detector = None);
@@ -273,14 +263,14 @@ fn is_too_long(Run { spec, data, .. }: &Run) -> bool {
 
 /// The folds that a trial holds out in turn; 0 if the run gets no trials.
 fn folds_used(run @ Run { spec, data, .. }: &Run) -> usize {
-    if is_too_long(run) && !spec.target().needs_validation() || data.shape().train < MIN_SAMPLES {
+    if (is_too_long(run) && !spec.target().needs_validation()) || data.shape().train < MIN_SAMPLES {
         return 0;
     }
     let used = ENOUGH_SAMPLES.div_ceil(data.shape().train as usize / FOLDS);
     used.min(ENOUGH_MACS.div_ceil(macs(spec).max(1)).min(FOLDS as u64) as usize)
 }
 
-/// The same fold, with no more held-out samples than a calibration needs.
+/// The fold with no more held-out samples than a calibration needs.
 fn thinned(mut fold: Fold, spec: &Spec) -> Fold {
     let most =
         if spec.target().is_class() { MAX_SCORES } else { MAX_OUTPUTS } / spec.network.classes;
@@ -296,45 +286,59 @@ fn lengths(run @ Run { spec, .. }: &Run, may_shorten: bool) -> Vec<u64> {
     if is_too_long(run) {
         return vec![spec.epochs.div_ceil(BRIEF)];
     }
-    let is_long_enough = |epochs: &u64| epochs * spec.network.steps_per_epoch >= MIN_STEPS;
-    let shorter = |epochs: &u64| Some(epochs / 2).filter(is_long_enough);
-    let count = if may_shorten && chooses_epochs(spec) { usize::MAX } else { 1 };
-    std::iter::successors(Some(spec.epochs), shorter).take(count).collect()
+
+    let mut lengths = vec![spec.epochs];
+    if may_shorten && chooses_epochs(spec) {
+        let mut epochs = spec.epochs / 2;
+        while epochs * spec.network.steps_per_epoch >= MIN_STEPS {
+            lengths.push(epochs);
+            epochs /= 2;
+        }
+    }
+    lengths
 }
 
+/// The epochs with the least loss, and their findings. `None` if the run gets no trials, or if one fails.
 fn best_trial(
     run: &Run,
     lengths: &[u64],
     pool: &Pool,
     watch: &StageWatch<'_>,
-) -> Option<(u64, Findings)> {
+) -> Result<Option<(u64, Findings)>, Cancelled> {
     let Run { spec, data, .. } = run;
-    let used = Some(folds_used(run)).filter(|used| *used > 0)?;
-    watch(Stage::Select, 0, 0);
+    let used = folds_used(run);
+    if used == 0 {
+        return Ok(None);
+    }
+    watch(Stage::Select, 0, 0)?;
+
     let folds = data.folds(FOLDS).take(used);
-    let folds: Vec<TrainingFold> =
-        folds.map(|fold| TrainingFold::new(data, &thinned(fold, spec))).collect();
+    let folds: Vec<_> = folds.map(|fold| TrainingFold::new(data, &thinned(fold, spec))).collect();
     // Folds run side by side. A single one splits its steps instead.
     let workers: &dyn Workers = if used == 1 { pool } else { &Inline };
-    let mut best = None::<(u64, Findings)>;
-    let mut worse = 0;
     let done = AtomicUsize::new(0);
     let all = folds.len() * lengths.iter().sum::<u64>() as usize;
     let after_epoch = || watch(Stage::Select, done.fetch_add(1, Ordering::Relaxed), all);
+
+    let mut best = None::<(u64, Findings)>;
+    let mut worse = 0;
     for epochs in lengths.iter().copied().rev() {
-        let held_out: Option<Vec<_>> = pool
-            .map(&folds, |fold| fold.run(run, epochs, workers, &after_epoch))
-            .into_iter()
-            .collect();
-        let fit = Findings::of(spec, held_out?)?;
+        let answers = pool.map(&folds, |fold| fold.run(run, epochs, workers, &after_epoch));
+        let answers = match answers.into_iter().collect() {
+            Ok(answers) => answers,
+            Err(TrialError::Failed) => return Ok(None),
+            Err(TrialError::Cancelled) => return Err(Cancelled),
+        };
+        let Some(findings) = Findings::of(spec, answers) else { return Ok(None) };
+
         let least = best.as_ref().map_or(f64::INFINITY, |(_, best)| best.loss);
-        worse = if fit.loss > WORSE * least { worse + 1 } else { 0 };
-        if fit.loss < least {
-            best = Some((epochs, fit));
+        worse = if findings.loss > WORSE * least { worse + 1 } else { 0 };
+        if findings.loss < least {
+            best = Some((epochs, findings));
         }
         if worse == 2 {
             break;
         }
     }
-    best
+    Ok(best)
 }

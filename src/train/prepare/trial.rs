@@ -2,12 +2,14 @@
 
 use ndarray::{Array2, Axis};
 
+use super::fallback::MayBeCancelled;
 use crate::{
     data::{Data, Fold, Label, gather},
     events::Stage,
     ff::{Answers, Network, NetworkSpec, Target, Validation, Workers},
     model::{Fit, HeldOut, begin_like},
     spec::{Run, Spec, SpecBuilder},
+    system::context::Cancelled,
     train::{
         schedule::{Schedule, right_outputs},
         sequential::Sequential,
@@ -17,24 +19,45 @@ use crate::{
 /// Samples that are answered at a time.
 const BLOCK: usize = 512;
 
-/// Gets the progress of a stage: the work done, and all of it. Returns whether to go on.
-pub(crate) type StageWatch<'a> = dyn Fn(Stage, usize, usize) -> bool + Sync + 'a;
+/// Gets the progress of a stage: the work done, and all of it. Its error ends the stage.
+pub(crate) type StageWatch<'a> = dyn Fn(Stage, usize, usize) -> Result<(), Cancelled> + Sync + 'a;
 
-/// Trains a run without scoring or storing it. `None` if it diverges, or if `after_epoch` returns false.
+/// Why a trial or a quick model has no result.
+#[derive(Debug)]
+pub(crate) enum TrialError {
+    /// The settings do not fit its samples, or its training has diverged. The run does without it.
+    Failed,
+    Cancelled,
+}
+
+impl From<Cancelled> for TrialError {
+    fn from(_: Cancelled) -> Self {
+        Self::Cancelled
+    }
+}
+
+impl MayBeCancelled for TrialError {
+    fn is_cancelled(&self) -> bool {
+        matches!(self, Self::Cancelled)
+    }
+}
+
+/// Trains a run without scoring or storing it.
 pub(super) fn fit_network(
     run: &Run,
     workers: &dyn Workers,
-    after_epoch: &dyn Fn() -> bool,
-) -> Option<Network> {
-    let mut training = Sequential::new(run.spec.clone(), Schedule::new(run, 1).ok()?);
+    after_epoch: &dyn Fn() -> Result<(), Cancelled>,
+) -> Result<Network, TrialError> {
+    let schedule = Schedule::new(run, 1).map_err(|_| TrialError::Failed)?;
+    let mut training = Sequential::new(run.spec.clone(), schedule);
     let plan = run.spec.run_plan();
     for chapter in 0..plan.chapters() {
-        training.chapter(chapter, workers).ok()?;
-        plan.epochs_ending(plan.chapter_end(plan.chapter_start(chapter)))
-            .all(|_| after_epoch())
-            .then_some(())?;
+        training.chapter(chapter, workers).map_err(|_| TrialError::Failed)?;
+        for _ in plan.epochs_ending(plan.chapter_end(plan.chapter_start(chapter))) {
+            after_epoch()?;
+        }
     }
-    Some(training.into_network())
+    Ok(training.into_network())
 }
 
 /// The scores for the held-out samples of a fold, and the right answers.
@@ -50,7 +73,7 @@ impl TrialAnswers {
         HeldOut::new(&Answers::probabilities(&self.network, &self.scores), self.labels)
     }
 
-    /// For labels or a number.
+    /// The answers for labels or a number.
     pub(super) fn into_validation(self) -> Validation {
         Validation::new(&self.network, &self.scores, self.outputs)
     }
@@ -88,19 +111,20 @@ impl TrainingFold {
         Self { learnt: data.part(&fold.learnt, 1), held_out: fold.held_out.clone() }
     }
 
-    /// `None` if the settings do not fit the smaller set, or the training diverges.
+    /// Trains on the smaller set, and answers the held-out samples.
     pub(super) fn run(
         &self,
         whole: &Run,
         epochs: u64,
         workers: &dyn Workers,
-        after_epoch: &dyn Fn() -> bool,
-    ) -> Option<TrialAnswers> {
-        let run = self.smaller_run(whole, epochs)?;
+        after_epoch: &dyn Fn() -> Result<(), Cancelled>,
+    ) -> Result<TrialAnswers, TrialError> {
+        let run = self.smaller_run(whole, epochs).ok_or(TrialError::Failed)?;
         let network = fit_network(&run, workers, after_epoch)?;
-        Some(self.answer(&run.spec, &network, &whole.data, workers))
+        Ok(self.answer(&run.spec, &network, &whole.data, workers))
     }
 
+    /// `None` if the settings do not fit the smaller set.
     fn smaller_run(&self, whole: &Run, epochs: u64) -> Option<Run> {
         let mut settings = SpecBuilder::of(&whole.spec).epochs(epochs);
         settings.batch_size = settings.batch_size.min(Some(self.learnt.shape().train as usize));

@@ -1,13 +1,12 @@
 //! The time of a recipe for photos, alone and with helpers.
 
-use std::cell::RefCell;
-
 use ffp2p_proto::{AUDIT_ALL, RunPlan};
 
-use super::recipes::{Candidate, Tuning};
+use super::recipes::{Candidate, DefaultNetwork, Recipe, Tuning};
 use crate::{
     backbone::{Backbone, FeaturesError, HelperSpeed, uncached_share},
     data::{BackboneId, Data},
+    env::Env,
     ff::Workers as _,
     model::OodDetector,
     spec::{
@@ -16,6 +15,7 @@ use crate::{
     },
     system::pool::Pool,
     train::{
+        config::RunConfig,
         memory::least_for_tuning,
         prepare::{
             fine_tuning::cost::{SCORING_PASSES, passes},
@@ -49,7 +49,7 @@ pub(super) struct Costs<'a> {
     pub(super) helpers: Vec<HelperSpeed>,
     pub(super) audit_percent: u64,
     /// Recipes and previewed rooms share their networks.
-    pub(super) timings: RefCell<Vec<Timing>>,
+    pub(super) timings: Vec<Timing>,
 }
 
 pub(super) struct Timing {
@@ -60,10 +60,10 @@ pub(super) struct Timing {
 
 /// The parts of a job, in seconds on this machine alone.
 #[derive(Debug)]
-struct Work {
+struct JobParts {
     start: Start,
     tuning: f64,
-    /// That of the tuning, if helpers can share it.
+    /// The plan of the tuning, if helpers can share it.
     plan: Option<RunPlan>,
     /// The machines that the tuning takes, at most.
     seats: usize,
@@ -72,8 +72,8 @@ struct Work {
     audit_percent: u64,
 }
 
-impl Work {
-    /// `own` is this machine's time for the photo that the helpers have timed. Those that would only fill the link do not count.
+impl JobParts {
+    /// `own` is this machine's time for the photo that the helpers have timed. Helpers that would only fill the link do not count.
     fn forecast(&self, own: f64, helpers: &[HelperSpeed]) -> WholeJob {
         let mut helpers = helpers.to_vec();
         helpers.sort_by(|a, b| a.seconds_per_photo.total_cmp(&b.seconds_per_photo));
@@ -85,6 +85,7 @@ impl Work {
             let room = Room { speeds, link, audit_percent: self.audit_percent };
             self.start.whole_job(&room, self.training(&room))
         };
+
         let links = helpers.iter().map(|helper| helper.bytes_per_second);
         let best_link = links.clone().fold(1.0, f64::max);
         let mut together = with(&[], 1.0).together;
@@ -120,7 +121,7 @@ impl Work {
 }
 
 impl Costs<'_> {
-    /// Those that have room for its photos and its network.
+    /// The helpers that have room for a candidate's photos and its network.
     pub(super) fn helpers_for(&self, candidate: &Candidate) -> Vec<HelperSpeed> {
         let has_room = |helper: &HelperSpeed| {
             candidate.tuning.as_ref().is_none_or(|Tuning { network, storage, .. }| {
@@ -132,33 +133,46 @@ impl Costs<'_> {
         self.helpers.iter().copied().filter(has_room).collect()
     }
 
-    /// From the sizes of its networks, which need not be here.
-    pub(super) fn estimate(&self, candidate: &Candidate) -> Result<WholeJob, FeaturesError> {
-        self.forecast(candidate, |_, id| {
-            Ok(self.seconds_per_photo * macs(id) / macs(&self.reference))
-        })
+    /// The recipe for these photos and these helpers; `None` if it does not suit them.
+    pub(super) fn candidate(
+        &self,
+        recipe: Recipe,
+        config: &RunConfig,
+        default: DefaultNetwork,
+    ) -> Option<Candidate> {
+        let usual = recipe.candidate(config, self.images, default)?;
+        if !recipe.is_wide() {
+            return Some(usual);
+        }
+        let machines = self.helpers_for(&usual).len() + 1;
+        usual.with_doubled_branches(machines, self.images)
     }
 
-    pub(super) fn measure(&self, candidate: &Candidate) -> Result<WholeJob, FeaturesError> {
-        self.forecast(candidate, |pool, id| {
-            let threads = pool.count();
-            let mut timings = self.timings.borrow_mut();
-            if let Some(known) =
-                timings.iter().find(|known| known.network == *id && known.threads == threads)
-            {
-                return Ok(known.seconds_per_photo);
-            }
-            let seconds_per_photo = Backbone::cached(id)?.steady_seconds_per_photo(pool, id);
-            timings.push(Timing { network: id.clone(), threads, seconds_per_photo });
-            Ok(seconds_per_photo)
-        })
+    /// The time of a candidate from the sizes of its networks, which need not be here.
+    pub(super) fn estimate(&self, candidate: &Candidate) -> WholeJob {
+        let scaled = |id| self.seconds_per_photo * macs(id) / macs(&self.reference);
+        self.forecast(candidate, scaled(&candidate.backbone), candidate.tuned_network().map(scaled))
     }
 
+    /// The time of a candidate from timing its networks.
+    pub(super) fn measure(
+        &mut self,
+        env: &Env,
+        candidate: &Candidate,
+    ) -> Result<WholeJob, FeaturesError> {
+        let timings = &mut self.timings;
+        let features = time(env, timings, &self.for_features, &candidate.backbone)?;
+        let tuned = candidate.tuned_network().map(|id| time(env, timings, &self.for_tuning, id));
+        Ok(self.forecast(candidate, features, tuned.transpose()?))
+    }
+
+    /// The time of a candidate, from the seconds for a photo's features and for a forward pass of the tuned network.
     fn forecast(
         &self,
         candidate @ Candidate { backbone, tuning, .. }: &Candidate,
-        forward: impl Fn(&Pool, &BackboneId) -> Result<f64, FeaturesError>,
-    ) -> Result<WholeJob, FeaturesError> {
+        per_photo: f64,
+        forward: Option<f64>,
+    ) -> WholeJob {
         let shape = self.images.shape();
         let train = f64::from(shape.train);
         let photos = sample_count(self.images);
@@ -170,15 +184,16 @@ impl Costs<'_> {
         let is_new = |network: &BackboneId| {
             self.reference.networks().all(|known| known.hash() != network.hash())
         };
+
         let start = Start {
             reading: self.reading_seconds,
-            features: uncached * (photos + probed) * forward(&self.for_features, backbone)?,
+            features: uncached * (photos + probed) * per_photo,
             feature_bytes: uncached * photos * feature_traffic(backbone),
             fit,
             weights: backbone.networks().filter(is_new).map(|network| network.size() as f64).sum(),
             ..Start::default()
         };
-        let mut work = Work {
+        let mut parts = JobParts {
             start,
             tuning: 0.0,
             plan: None,
@@ -186,31 +201,51 @@ impl Costs<'_> {
             change: 0.0,
             audit_percent: self.audit_percent,
         };
+
         if let Some(tuning @ Tuning { network, epochs, storage, .. }) = tuning
+            && let Some(forward) = forward
             && let Some(tuned) = pretrained_of(network).for_tuning()
         {
             let side = network.frame().side();
             let seen = train * *epochs as f64;
             let profiled = train.min(OodDetector::MAX_COMPUTED_PHOTOS as f64)
                 * (OodDetector::SIDE as f64 / side as f64).powi(2);
-            let forward = forward(&self.for_tuning, network)?;
-            work.tuning = forward * (passes(tuned) * seen + SCORING_PASSES * f64::from(shape.test));
-            work.start.reading += self.reading_seconds;
+            parts.tuning =
+                forward * (passes(tuned) * seen + SCORING_PASSES * f64::from(shape.test));
+            parts.start.reading += self.reading_seconds;
             // One more trial compares the two models.
-            work.start.fit += fit / 2.0 + profiled * forward;
-            work.start.data = storage.expected_bytes(self.images, side) as f64;
+            parts.start.fit += fit / 2.0 + profiled * forward;
+            parts.start.data = storage.expected_bytes(self.images, side) as f64;
             if !self.helpers.is_empty()
                 && let Some(spec) = tuning.spec(self.images)
             {
-                work.start.checkpoints = checkpoints_len(&spec.network) as f64;
+                parts.start.checkpoints = checkpoints_len(&spec.network) as f64;
                 let shards = spec.network.shards().into_iter();
-                work.change = shards.map(|shard| change_len(&spec.network, shard) as f64).sum();
-                work.seats = seats(&spec.run_plan());
-                work.plan = Some(spec.run_plan());
+                parts.change = shards.map(|shard| change_len(&spec.network, shard) as f64).sum();
+                parts.seats = seats(&spec.run_plan());
+                parts.plan = Some(spec.run_plan());
             }
         }
-        Ok(work.forecast(self.seconds_per_photo, &self.helpers_for(candidate)))
+        parts.forecast(self.seconds_per_photo, &self.helpers_for(candidate))
     }
+}
+
+/// The seconds for a photo on this pool. Each network is timed once for a number of threads.
+fn time(
+    env: &Env,
+    timings: &mut Vec<Timing>,
+    pool: &Pool,
+    id: &BackboneId,
+) -> Result<f64, FeaturesError> {
+    let threads = pool.count();
+    if let Some(known) =
+        timings.iter().find(|known| known.network == *id && known.threads == threads)
+    {
+        return Ok(known.seconds_per_photo);
+    }
+    let seconds_per_photo = Backbone::cached(id)?.steady_seconds_per_photo(pool, id);
+    timings.push(Timing { network: id.clone(), threads, seconds_per_photo });
+    Ok(seconds_per_photo)
 }
 
 #[cfg(test)]
@@ -219,10 +254,6 @@ mod tests {
     use crate::{
         ff::{Key, Purpose},
         spec::{Spec, SpecBuilder},
-        train::{
-            config::RunConfig,
-            prepare::budget::recipes::{DefaultNetwork, Recipe},
-        },
     };
 
     /// The time of the strongest recipe in each room.
@@ -244,12 +275,12 @@ mod tests {
             for_features: Pool::new(1),
             for_tuning: Pool::new(1),
             helpers: Vec::new(),
-            timings: RefCell::default(),
+            timings: Vec::new(),
             audit_percent: 5,
         };
         let forecast = |helpers| {
             costs.helpers = helpers;
-            costs.estimate(&candidate).unwrap()
+            costs.estimate(&candidate)
         };
         rooms.into_iter().map(forecast).collect()
     }
@@ -268,7 +299,7 @@ mod tests {
             data: 1e7,
             ..Start::default()
         };
-        let work = Work {
+        let parts = JobParts {
             start,
             tuning: 8000.0,
             plan: Some(spec.run_plan()),
@@ -280,7 +311,7 @@ mod tests {
             let mut stream = Key::new(seed, Purpose::Data).stream();
             let mut draw = || f64::from(1 + stream.below(100));
             let room = Vec::from_iter((0..40).map(|_| helper(draw() / 20.0, draw() * 1e4)));
-            let times = (0..=room.len()).map(|count| work.forecast(1.0, &room[..count]).together);
+            let times = (0..=room.len()).map(|count| parts.forecast(1.0, &room[..count]).together);
             assert!(times.rev().is_sorted(), "seed {seed}");
         }
     }

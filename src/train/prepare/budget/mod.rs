@@ -3,49 +3,51 @@
 //! Rule: the choice is recorded, so that the same command resumes its run although the speeds have changed.
 
 mod cost;
-mod preview;
-mod recipes;
-mod sharing;
+pub(super) mod recipes;
 
-use std::{
-    cell::RefCell,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use ffp2p_proto::Hash;
 
 use self::{
     cost::Costs,
-    recipes::{Candidate, Choice, DefaultNetwork, Recipe},
+    recipes::{Candidate, Choice, DefaultNetwork, Plan, Recipe},
 };
 use super::{
     cache_keys,
+    checks::{check_memory, check_resolution},
+    fallback::UnlessCancelled as _,
     forecast::{usual_seconds_per_photo, with_blank_features},
-    preparation::Pipeline,
+    request::Request,
+    samples::{read_and_show, read_table},
     selection::{FitSeconds, chooses_epochs},
+    tables,
+    work::Work,
 };
 use crate::{
     backbone::{self, FeaturesError, HelperSpeed, download::FetchError, feature_threads},
-    data::{Data, counted},
-    events::{EventSink, Stage, notes::note},
+    data::{BackboneId, Data, counted},
+    env::Env,
     spec::{Features, SpecBuilder},
     store::kept::catalogue::Catalogue,
-    system::{context, pool::Pool},
+    system::{context::Cancelled, pool::Pool},
     text::duration,
-    train::config::{RunConfig, SpecArgsError, upgrades::flags},
+    train::config::{RunConfig, SpecArgsError},
 };
 
 /// Helpers have at most this share of the budget to state their speeds.
 const WAIT_SHARE: f64 = 0.05;
-/// Their time to arrive, and to time the network after its download.
+/// The helpers' time to arrive, and to time the network after its download.
 const MAX_WAIT: Duration = Duration::from_secs(60);
 /// The least budget is stated with this margin, since the next measurement will differ.
 const MARGIN: f64 = 1.25;
 /// A run on pixels gets at most this many times its usual epochs.
 const MAX_LENGTHENING: u64 = 25;
 
-/// Puts the weights of some features into the cache, or says why it cannot.
-pub(crate) type Obtain<'a> = dyn Fn(&Features, &mut dyn EventSink) -> Result<(), FetchError> + 'a;
+/// The machines of an office, a classroom and a floor, for which a dry run previews the choice.
+const ROOMS: [usize; 3] = [4, 16, 40];
+/// Gigabit Ethernet.
+const ROOM_BYTES_PER_SECOND: f64 = 1e8;
 
 /// The time for a job, and what it may use.
 #[derive(Clone, Copy, Debug)]
@@ -54,9 +56,9 @@ pub(crate) struct Budget {
     pub(crate) began: Instant,
     pub(crate) threads: usize,
     pub(crate) audit_percent: u64,
-    /// Without `--tune`. A node that tunes shares its photos.
+    /// Whether a tuning may be chosen without `--tune`. A node that tunes shares its photos.
     pub(crate) may_tune: bool,
-    /// For the dry run of a job that would count helpers.
+    /// Set for the dry run of a job that would count helpers.
     pub(crate) previews_rooms: bool,
     /// Whether the run has a store.
     pub(crate) is_resumable: bool,
@@ -86,273 +88,321 @@ impl Budget {
     }
 }
 
-/// A choice and its forecast.
-struct Plan {
-    choice: Choice,
-    seconds: f64,
-    helpers: usize,
-    /// Seconds until they can go on without this machine.
-    handover: Option<f64>,
-}
-
 fn conflict(flag: &str) -> SpecArgsError {
     SpecArgsError::Budget(format!("cannot choose a recipe with {flag}; leave one of them out"))
 }
 
-impl Pipeline<'_> {
-    /// The typed flags, with those of the strongest recipe that ends in time.
-    pub(crate) fn plan(
-        &self,
-        budget: Budget,
-        obtain: &Obtain<'_>,
-    ) -> Result<RunConfig, SpecArgsError> {
-        let RunConfig { settings, init, .. } = self.config;
-        if init.is_some() || settings.is_federated() {
-            return Err(conflict(if init.is_some() { "--init" } else { "--placement federated" }));
+/// The typed flags, with those of the strongest recipe that ends in time.
+pub(crate) fn fit_to_budget(
+    request: &Request<'_>,
+    work: &mut dyn Work<'_>,
+    budget: Budget,
+) -> Result<RunConfig, SpecArgsError> {
+    let config = request.config;
+    if config.init.is_some() {
+        return Err(conflict("--init"));
+    }
+    if config.settings.is_federated() {
+        return Err(conflict("--placement federated"));
+    }
+
+    let began = Instant::now();
+    let data = read_within(request, work, budget)?;
+    let reading_seconds = work.reading_seconds(began.elapsed());
+
+    let key = cache_keys::choice(
+        &config.portable_flags(),
+        budget.time,
+        budget.may_tune,
+        data.sample_count(),
+    );
+    let key = budget.is_resumable.then(|| Hash::of(key.as_bytes()));
+    if let Some(choice) = key.and_then(|key| Catalogue::of(work.env()).choice(key)) {
+        return Ok(announce(config, work, &choice, "as before; a different --time chooses again"));
+    }
+
+    let plan = if !request.needs_photo_network(&data) {
+        most_epochs(work.env(), config, data, reading_seconds, budget)?
+    } else if config.settings.layers.is_some() {
+        return Err(conflict("--layers"));
+    } else if !data.are_images() {
+        return Err(FeaturesError::NotImages.into());
+    } else {
+        let mut costs = measure_costs(request, work, &data, reading_seconds, budget)?;
+        if budget.previews_rooms {
+            preview_rooms(request, work, &mut costs, budget)?
+        } else {
+            strongest_recipe(request, work, &mut costs, budget)?
         }
-        let began = Instant::now();
-        let data =
-            if self.is_table() { self.read_table_within(budget)? } else { self.read_and_show()? };
-        // The run will find the features of texts in the cache.
-        let reading_seconds = began.elapsed().as_secs_f64() - self.reader.text_seconds();
-        let skipped = self.reader.record(|dry| dry.forecasts.get(&Stage::Features).copied());
-        let reading_seconds = reading_seconds + skipped.flatten().unwrap_or(0.0);
-        let key = cache_keys::choice(
-            &flags(self.config),
-            budget.time,
-            budget.may_tune,
-            data.sample_count(),
-        );
-        let key = Hash::of(key.as_bytes());
-        let catalogue = budget.is_resumable.then(Catalogue::of_user);
-        if let Some(choice) = catalogue.as_ref().and_then(|catalogue| catalogue.choice(key)) {
-            return Ok(self.announce(&choice, "as before; a different --time chooses again"));
-        }
-        let Plan { choice, seconds, helpers, handover } = match self.needs_photo_network(&data) {
-            true if settings.layers.is_some() => return Err(conflict("--layers")),
-            true if !data.are_images() => return Err(FeaturesError::NotImages.into()),
-            true => {
-                let costs = self.costs(&data, reading_seconds, budget, obtain)?;
-                if budget.previews_rooms {
-                    self.preview_rooms(costs, budget, obtain)?
-                } else {
-                    self.strongest_recipe(&costs, budget, obtain)?
-                }
-            }
-            false => self.most_epochs(data, reading_seconds, budget)?,
-        };
-        // A dry run reports the time of this machine alone.
-        self.reader.record(|dry| dry.planned_seconds = (helpers == 0).then_some(seconds));
-        if let Some(catalogue) = catalogue.filter(|_| !self.reader.is_dry()) {
-            catalogue.record_choice(key, &choice);
-        }
-        let machines = counted(helpers + 1, "machine");
-        let leaving = handover.map(|seconds| format!(", or longer if this one leaves. It can do so in about {}, once `ffp2p status` says so", duration(seconds)));
-        let remark = format!(
-            "which takes about {} on {machines}{}",
-            duration(seconds),
-            leaving.unwrap_or_default()
-        );
-        Ok(self.announce(&choice, &remark))
+    };
+
+    work.keep_plan(&plan, key);
+    Ok(announce(config, work, &plan.choice, &plan.remark()))
+}
+
+/// Reads the samples. Refuses texts that cannot be encoded in time, unless other machines may help.
+fn read_within(
+    request: &Request<'_>,
+    work: &mut dyn Work<'_>,
+    budget: Budget,
+) -> Result<Data, SpecArgsError> {
+    if !request.is_table() {
+        return read_and_show(request, work);
     }
 
-    /// Refuses texts that cannot be encoded in time, unless other machines may help.
-    fn read_table_within(&self, budget: Budget) -> Result<Data, SpecArgsError> {
-        self.read_table(|seconds| match seconds / budget.threads as f64 {
-            seconds if seconds > budget.seconds_left() && self.reader.team.is_none() => {
-                Err(budget.too_short(seconds))
-            }
-            _ => Ok(()),
-        })
-    }
-
-    pub(super) fn tell(&self, message: String) {
-        self.reader.progress.with_sink(|sink| note(sink, message));
-    }
-
-    fn announce(&self, choice: &Choice, remark: &str) -> RunConfig {
-        self.tell(format!("--time chose {}, {remark}", choice.describe(self.config)));
-        self.config.clone().or(choice.beyond(self.config))
-    }
-
-    /// Without a pretrained network, only the length is open.
-    fn most_epochs(
-        &self,
-        data: Data,
-        reading_seconds: f64,
-        budget: Budget,
-    ) -> Result<Plan, SpecArgsError> {
-        let run = self.config.build_run(data)?;
-        self.check_memory(&run)?;
-        let usual = run.spec.epochs;
-        let per_epoch = FitSeconds::new(&run, budget.threads).total() / usual as f64;
-        // Tables and features overfit in more epochs.
-        let may_lengthen = !chooses_epochs(&run.spec) && run.data.backbone().is_none();
-        let most = if may_lengthen { usual.saturating_mul(MAX_LENGTHENING) } else { usual };
-        let fitting = ((budget.seconds_left() - reading_seconds) / per_epoch) as u64;
-        let epochs = self.config.settings.epochs.unwrap_or(fitting.min(most).max(1));
-        let seconds = reading_seconds + per_epoch * epochs as f64;
-        if epochs > fitting {
+    let rows = read_table(request, work)?;
+    if let Some(on_one_core) = rows.encoding_seconds() {
+        let seconds = on_one_core / budget.threads as f64;
+        if seconds > budget.seconds_left() && work.team().is_none() {
             return Err(budget.too_short(seconds));
         }
-        let choice = Choice { epochs: (epochs != usual).then_some(epochs), ..Choice::default() };
-        Ok(Plan { choice, seconds, helpers: 0, handover: None })
+    }
+    tables::encode(request, work, rows)
+}
+
+fn announce(config: &RunConfig, work: &dyn Work<'_>, choice: &Choice, remark: &str) -> RunConfig {
+    work.note(format!("--time chose {}, {remark}", choice.describe(config)));
+    config.clone().or(choice.beyond(config))
+}
+
+/// The plan for a run without a pretrained network, of which only the length is open.
+fn most_epochs(
+    env: &Env,
+    config: &RunConfig,
+    data: Data,
+    reading_seconds: f64,
+    budget: Budget,
+) -> Result<Plan, SpecArgsError> {
+    let run = config.build_run(data)?;
+    check_memory(env, &run)?;
+    let usual = run.spec.epochs;
+    let per_epoch = FitSeconds::new(env, &run, budget.threads).total() / usual as f64;
+
+    // Tables and features overfit in more epochs.
+    let may_lengthen = !chooses_epochs(&run.spec) && run.data.backbone().is_none();
+    let most = if may_lengthen { usual.saturating_mul(MAX_LENGTHENING) } else { usual };
+    let fitting = ((budget.seconds_left() - reading_seconds) / per_epoch) as u64;
+    let epochs = config.settings.epochs.unwrap_or(fitting.min(most).max(1));
+    let seconds = reading_seconds + per_epoch * epochs as f64;
+    if epochs > fitting {
+        return Err(budget.too_short(seconds));
     }
 
-    fn costs<'a>(
-        &self,
-        images: &'a Data,
-        reading_seconds: f64,
-        budget: Budget,
-        obtain: &Obtain<'_>,
-    ) -> Result<Costs<'a>, SpecArgsError> {
-        let features = self.config.settings.features.clone().unwrap_or_else(Features::for_photos);
-        self.obtain(&features, obtain)?.map_err(|why| {
-            SpecArgsError::Budget(format!(
-                "needs {features}, but {why}; name another network with --features"
-            ))
-        })?;
-        self.check_resolution()?;
-        let weights =
-            backbone::resolve(&features, self.fallback)?.ok_or(FeaturesError::NothingToTune)?;
-        let reference = backbone::framed(&weights, &self.config.settings, images);
-        self.reader.team.iter().for_each(|team| team.ask_speeds(&reference));
-        let fit_seconds = |settings: &SpecBuilder| {
-            let run = settings
-                .clone()
-                .check(with_blank_features(images, &reference))
-                .map_err(SpecArgsError::Spec)?;
-            self.check_memory(&run).map(|()| FitSeconds::new(&run, budget.threads).total())
+    let choice = Choice { epochs: (epochs != usual).then_some(epochs), ..Choice::default() };
+    Ok(Plan { choice, seconds, helpers: 0, handover: None })
+}
+
+/// Times the usual network on this machine, and waits for helpers to do so.
+fn measure_costs<'a>(
+    request: &Request<'_>,
+    work: &mut dyn Work<'_>,
+    images: &'a Data,
+    reading_seconds: f64,
+    budget: Budget,
+) -> Result<Costs<'a>, SpecArgsError> {
+    let env = work.env();
+    let settings = request.settings();
+    let features = settings.features.clone().unwrap_or_else(Features::for_photos);
+    if let Some(why) = obtain(request, work, &features)? {
+        return Err(SpecArgsError::Budget(format!(
+            "needs {features}, but {why}; name another network with --features"
+        )));
+    }
+    check_resolution(env, request)?;
+    let weights =
+        backbone::resolve(&features, request.fallback)?.ok_or(FeaturesError::NothingToTune)?;
+    let reference = backbone::framed(&weights, settings, images);
+    if let Some(team) = work.team() {
+        team.ask_speeds(&reference);
+    }
+
+    let quick_fit_seconds =
+        time_fit(env, &request.config.quick_settings(), images, &reference, budget)?;
+    let for_features = Pool::new(feature_threads());
+    let seconds_per_photo = match work.network(&reference)? {
+        Some(network) => network.steady_seconds_per_photo(&for_features, &reference),
+        None => usual_seconds_per_photo(env, &reference),
+    };
+    let fit_seconds = if request.tunes() {
+        quick_fit_seconds
+    } else {
+        match time_fit(env, settings, images, &reference, budget) {
+            // Some settings suit only a tuning.
+            Err(SpecArgsError::Spec(_) | SpecArgsError::NoMemory { .. }) => quick_fit_seconds,
+            timed => timed?,
+        }
+    };
+
+    Ok(Costs {
+        images,
+        reading_seconds,
+        seconds_per_photo,
+        fit_seconds,
+        quick_fit_seconds,
+        for_features,
+        timings: Vec::new(),
+        for_tuning: Pool::new(budget.threads),
+        helpers: await_helpers(work, budget)?,
+        audit_percent: budget.audit_percent,
+        reference,
+    })
+}
+
+/// The seconds of the trials and the training on the features of `backbone`.
+fn time_fit(
+    env: &Env,
+    settings: &SpecBuilder,
+    images: &Data,
+    backbone: &BackboneId,
+    budget: Budget,
+) -> Result<f64, SpecArgsError> {
+    let run = settings.check(with_blank_features(images, backbone)).map_err(SpecArgsError::Spec)?;
+    check_memory(env, &run)?;
+    Ok(FitSeconds::new(env, &run, budget.threads).total())
+}
+
+/// Gets the networks of these features. Returns the reason if they are unavailable, in which case others may do.
+fn obtain(
+    request: &Request<'_>,
+    work: &mut dyn Work<'_>,
+    features: &Features,
+) -> Result<Option<String>, FeaturesError> {
+    // No choice is made without the usual pair.
+    let is_optional = request.settings().features.is_none() && *features != Features::for_photos();
+    match work.obtain(features, is_optional) {
+        Ok(()) => Ok(None),
+        Err(FetchError::Unavailable(why)) => Ok(Some(why)),
+        Err(FetchError::Shortage(why)) => {
+            Err(FeaturesError::Shortage(format!("{features}: {why}")))
+        }
+        Err(FetchError::Cancelled) => Err(Cancelled.into()),
+    }
+}
+
+fn await_helpers(work: &dyn Work<'_>, budget: Budget) -> Result<Vec<HelperSpeed>, Cancelled> {
+    let Some(team) = work.team() else { return Ok(Vec::new()) };
+    let began = Instant::now();
+    let wait = budget.helper_wait(Duration::ZERO);
+    work.note(format!(
+        "--time counts the machines that join within {}",
+        duration(wait.as_secs_f64())
+    ));
+    work.env().sleep(wait)?;
+
+    let time_left = || {
+        let wait = budget.helper_wait(team.last_download()?.saturating_duration_since(began));
+        wait.checked_sub(began.elapsed())
+    };
+    if time_left().is_some_and(|left| left > MAX_WAIT / 2) {
+        work.note("--time waits for helpers that still fetch the network".to_owned());
+    }
+    while let Some(left) = time_left() {
+        work.env().sleep(left)?;
+    }
+    Ok(team.take_speeds())
+}
+
+/// The first recipe that ends in time. Only a network that is likely to do so is downloaded, and then timed.
+fn strongest_recipe(
+    request: &Request<'_>,
+    work: &mut dyn Work<'_>,
+    costs: &mut Costs<'_>,
+    budget: Budget,
+) -> Result<Plan, SpecArgsError> {
+    let config = request.config;
+    let mut least = None::<f64>;
+    let mut default =
+        match backbone::stronger_default(&config.settings, &request.data.source, costs.images) {
+            Some(_) => DefaultNetwork::Siglip,
+            None => DefaultNetwork::Pair,
         };
-        let quick_fit_seconds = fit_seconds(&self.config.quick_settings())?;
-        // Some settings suit only a tuning.
-        let typed = Some(&self.config.settings).filter(|settings| settings.tune != Some(true));
-        let for_features = Pool::new(feature_threads());
-        Ok(Costs {
-            images,
-            reading_seconds,
-            seconds_per_photo: match self.reader.network(&reference)? {
-                Some(network) => network.steady_seconds_per_photo(&for_features, &reference),
-                None => usual_seconds_per_photo(&reference),
-            },
-            fit_seconds: typed
-                .and_then(|typed| fit_seconds(typed).ok())
-                .unwrap_or(quick_fit_seconds),
-            quick_fit_seconds,
-            for_features,
-            timings: RefCell::default(),
-            for_tuning: Pool::new(budget.threads),
-            helpers: self.await_helpers(budget),
-            audit_percent: budget.audit_percent,
-            reference,
-        })
-    }
 
-    /// The inner error says why the network is unavailable, in which case another may do.
-    fn obtain(
-        &self,
-        features: &Features,
-        obtain: &Obtain<'_>,
-    ) -> Result<Result<(), String>, FeaturesError> {
-        match self.reader.progress.with_sink(|sink| obtain(features, sink)) {
-            Ok(()) => Ok(Ok(())),
-            Err(FetchError::Unavailable(why)) => Ok(Err(why)),
-            Err(FetchError::Shortage(why)) => {
-                Err(FeaturesError::Shortage(format!("{features}: {why}")))
-            }
-        }
-    }
-
-    fn await_helpers(&self, budget: Budget) -> Vec<HelperSpeed> {
-        let Some(team) = self.reader.team else { return Vec::new() };
-        let began = Instant::now();
-        let wait = budget.helper_wait(Duration::ZERO);
-        self.tell(format!(
-            "--time counts the machines that join within {}",
-            duration(wait.as_secs_f64())
-        ));
-        context::sleep(wait);
-        let time_left = || {
-            let wait = budget.helper_wait(team.last_download()?.saturating_duration_since(began));
-            wait.checked_sub(began.elapsed())
-        };
-        if time_left().is_some_and(|left| left > MAX_WAIT / 2) {
-            self.tell("--time waits for helpers that still fetch the network".to_owned());
-        }
-        while let Some(left) = time_left() {
-            context::sleep(left);
-        }
-        team.take_speeds()
-    }
-
-    /// Says how many are left out.
-    fn count_helpers(&self, costs: &Costs<'_>, candidate: &Candidate) -> usize {
-        let able = costs.helpers_for(candidate).len();
-        if able < costs.helpers.len() {
-            self.tell(format!("--time leaves out {} without the disk space or the memory for this tuning; `ffp2p status` names them once it trains", counted(costs.helpers.len() - able, "helper")));
-        }
-        able
-    }
-
-    /// A dry run has not fetched them.
-    fn has_networks_of(&self, candidate: &Candidate) -> Result<bool, FeaturesError> {
-        let tuned = candidate.tuning.as_ref().map_or(&candidate.backbone, |tuning| &tuning.network);
-        Ok(backbone::unpinned_names(&candidate.features).is_empty()
-            && self.reader.network(&candidate.backbone)?.is_some()
-            && self.reader.network(tuned)?.is_some())
-    }
-
-    /// Only a network that is likely to end in time is downloaded, and then timed.
-    fn strongest_recipe(
-        &self,
-        costs: &Costs<'_>,
-        budget: Budget,
-        obtain: &Obtain<'_>,
-    ) -> Result<Plan, SpecArgsError> {
-        let mut least = None::<f64>;
-        let stronger =
-            backbone::stronger_default(&self.config.settings, &self.request.source, costs.images);
-        let mut default = stronger.map_or(DefaultNetwork::Pair, |_| DefaultNetwork::Siglip);
-        for recipe in Recipe::allowed(self.config, budget.may_tune) {
-            let candidate = |default| {
-                let usual = recipe.candidate(self.config, costs.images, default)?;
-                if !recipe.is_wide() {
-                    return Some(usual);
+    for recipe in Recipe::allowed(config, budget.may_tune) {
+        let Some(wanted) = costs.candidate(recipe, config, default) else { continue };
+        let mut job = costs.estimate(&wanted);
+        if job.together <= budget.seconds_left() {
+            if let Some(why) = obtain(request, work, &wanted.features)? {
+                work.note(format!("--time does without {}: {why}", wanted.features));
+                // Only the default has a fallback.
+                if wanted.choice.features.is_some() {
+                    continue;
                 }
-                let machines = costs.helpers_for(&usual).len() + 1;
-                usual.with_doubled_branches(machines, costs.images)
-            };
-            let Some(sized) = candidate(default) else { continue };
-            let mut job = costs.estimate(&sized)?;
+                default = DefaultNetwork::Unavailable;
+            }
+
+            let Some(candidate) = costs.candidate(recipe, config, default) else { continue };
+            if can_time(work, &candidate)? {
+                job = costs.measure(work.env(), &candidate)?;
+            }
             if job.together <= budget.seconds_left() {
-                if let Err(why) = self.obtain(&sized.features, obtain)? {
-                    self.tell(format!("--time does without {}: {why}", sized.features));
-                    // Only the default has a fallback.
-                    if sized.choice.features.is_some() {
-                        continue;
-                    }
-                    default = DefaultNetwork::Unavailable;
-                }
-                let Some(candidate) = candidate(default) else { continue };
-                if self.has_networks_of(&candidate)? {
-                    job = costs.measure(&candidate)?;
-                }
-                if job.together <= budget.seconds_left() {
-                    let helpers = self.count_helpers(costs, &candidate);
-                    // Naming a network would turn it off.
-                    let fast_decode =
-                        self.request.hints.fast_decode && candidate.choice.features.is_some();
-                    let choice = Choice { fast_decode, ..candidate.choice };
-                    let is_handed_over =
-                        candidate.tuning.is_some() && helpers > 0 && job.handover < job.together;
-                    let handover = is_handed_over.then_some(job.handover);
-                    return Ok(Plan { choice, seconds: job.together, helpers, handover });
-                }
+                let helpers = count_helpers(work, costs, &candidate);
+                // Naming a network would turn it off.
+                let fast_decode =
+                    request.data.hints.fast_decode && candidate.choice.features.is_some();
+                let choice = Choice { fast_decode, ..candidate.choice };
+                let is_handed_over =
+                    candidate.tuning.is_some() && helpers > 0 && job.handover < job.together;
+                let handover = is_handed_over.then_some(job.handover);
+                return Ok(Plan { choice, seconds: job.together, helpers, handover });
             }
-            least = Some(least.map_or(job.together, |least| least.min(job.together)));
         }
-        Err(least.map_or_else(|| conflict("these settings"), |least| budget.too_short(least)))
+        least = Some(least.map_or(job.together, |least| least.min(job.together)));
     }
+
+    Err(match least {
+        Some(least) => budget.too_short(least),
+        None => conflict("these settings"),
+    })
+}
+
+/// Whether the candidate's networks are here. A dry run has not fetched them.
+fn can_time(work: &dyn Work<'_>, candidate: &Candidate) -> Result<bool, FeaturesError> {
+    let tuned = candidate.tuned_network().unwrap_or(&candidate.backbone);
+    Ok(backbone::unpinned_names(&candidate.features).is_empty()
+        && work.network(&candidate.backbone)?.is_some()
+        && work.network(tuned)?.is_some())
+}
+
+/// The helpers that can take part. Tells the user how many are left out.
+fn count_helpers(work: &dyn Work<'_>, costs: &Costs<'_>, candidate: &Candidate) -> usize {
+    let able = costs.helpers_for(candidate).len();
+    if able < costs.helpers.len() {
+        work.note(format!("--time leaves out {} without the disk space or the memory for this tuning; `ffp2p status` names them once it trains", counted(costs.helpers.len() - able, "helper")));
+    }
+    able
+}
+
+/// Tells the choice for rooms of machines like this one, because a dry run meets no helpers. Returns the plan of the
+/// smallest room that ends in time.
+fn preview_rooms(
+    request: &Request<'_>,
+    work: &mut dyn Work<'_>,
+    costs: &mut Costs<'_>,
+    budget: Budget,
+) -> Result<Plan, SpecArgsError> {
+    let mut smallest = strongest_recipe(request, work, costs, budget).unless_cancelled()?;
+    let helper = HelperSpeed {
+        seconds_per_photo: costs.seconds_per_photo,
+        bytes_per_second: ROOM_BYTES_PER_SECOND,
+        disk_bytes: None,
+        memory_bytes: None,
+    };
+
+    for machines in ROOMS {
+        costs.helpers = vec![helper; machines - 1];
+        let Ok(plan) = strongest_recipe(request, work, costs, budget).unless_cancelled()? else {
+            continue;
+        };
+        work.note(format!(
+                "with {machines} such machines on a wired network, --time would choose {}, which takes about {}",
+                plan.choice.describe(request.config),
+                duration(plan.seconds)
+            ));
+        if smallest.is_err() {
+            smallest = Ok(plan);
+        }
+    }
+    smallest
 }
 
 #[cfg(test)]

@@ -1,25 +1,54 @@
 //! The short list from which `--time` chooses for photos.
 //!
 //! Rule: each step is a row of the benchmark in docs/reference/RESULTS.md. What the user has typed stays.
+//! Branches can cost accuracy, so only the long tuning gets more than its usual ones, if it would be too slow otherwise.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
     backbone::{Fallback, PhotoStorage, framed, least_resolution, resolve},
-    data::{BackboneId, Data, Frame},
+    data::{BackboneId, Data, Frame, counted},
+    env::Env,
     spec::{
-        Features, SIGLIP, Spec, SpecBuilder, has_imported_encoder, nearest_side, pretrained_of,
-        resolution_of, siglip, tuning_epochs, tuning_side,
+        Features, MAX_DEFAULT_BRANCHES, SIGLIP, Spec, SpecBuilder, affordable_branches,
+        has_imported_encoder, nearest_side, pretrained_of, resolution_of, siglip, tuning_epochs,
+        tuning_side,
     },
-    train::{config::RunConfig, prepare::forecast::with_blank_photos},
+    text::duration,
+    train::{config::RunConfig, prepare::forecast::with_blank_photos, sim::useful_machines},
 };
 
 /// A long tuning has this many times the usual epochs.
 const LONG_TUNING_FACTOR: u64 = 3;
 
+/// Doubled branches each need this many times the least steps. With just those, 16 lose 4 points against 8.
+const STEP_MARGIN: u64 = 3;
+
+/// A choice and its forecast.
+pub(crate) struct Plan {
+    pub(crate) choice: Choice,
+    pub(crate) seconds: f64,
+    pub(crate) helpers: usize,
+    /// Seconds until the helpers can go on without this machine.
+    pub(super) handover: Option<f64>,
+}
+
+impl Plan {
+    /// The forecast in words.
+    pub(super) fn remark(&self) -> String {
+        let machines = counted(self.helpers + 1, "machine");
+        let leaving = self.handover.map(|seconds| format!(", or longer if this one leaves. It can do so in about {}, once `ffp2p status` says so", duration(seconds)));
+        format!(
+            "which takes about {} on {machines}{}",
+            duration(self.seconds),
+            leaving.unwrap_or_default()
+        )
+    }
+}
+
 /// The settings that `--time` adds to the typed ones.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Choice {
+pub(crate) struct Choice {
     pub(super) features: Option<String>,
     pub(super) resolution: Option<usize>,
     #[serde(default)]
@@ -34,37 +63,42 @@ pub(super) struct Choice {
 }
 
 impl Choice {
-    /// Its settings that `given` leaves open.
-    pub(super) fn beyond(&self, given: &RunConfig) -> RunConfig {
-        let typed = &given.settings;
+    /// Its settings that `config` leaves open.
+    pub(super) fn beyond(&self, config: &RunConfig) -> RunConfig {
+        let typed = &config.settings;
         let mut chosen = RunConfig::default();
-        chosen.reading.image_size = self.tuned_side.filter(|_| given.reading.image_size.is_none());
+        chosen.reading.image_size = unless_typed(self.tuned_side, config.reading.image_size);
         let settings = &mut chosen.settings;
-        settings.features =
-            self.features.clone().filter(|_| typed.features.is_none()).map(Features::from);
-        settings.resolution = self.resolution.filter(|_| typed.resolution.is_none());
+        if typed.features.is_none() {
+            settings.features = self.features.clone().map(Features::from);
+        }
+        settings.resolution = unless_typed(self.resolution, typed.resolution);
         let tunes = self.tunes || self.tuned_side.is_some();
-        settings.tune = (tunes && typed.tune.is_none()).then_some(true);
-        settings.epochs = self.epochs.filter(|_| typed.epochs.is_none());
-        settings.fast_decode = (self.fast_decode && typed.fast_decode.is_none()).then_some(true);
-        settings.branches = self.branches.filter(|_| typed.branches.is_none());
+        settings.tune = unless_typed(tunes.then_some(true), typed.tune);
+        settings.epochs = unless_typed(self.epochs, typed.epochs);
+        settings.fast_decode = unless_typed(self.fast_decode.then_some(true), typed.fast_decode);
+        settings.branches = unless_typed(self.branches, typed.branches);
         settings.first_chapter_steps =
-            self.first_chapter_steps.filter(|_| typed.first_chapter_steps.is_none());
+            unless_typed(self.first_chapter_steps, typed.first_chapter_steps);
         chosen
     }
 
-    /// Those settings as flags, for a message.
-    pub(super) fn describe(&self, given: &RunConfig) -> String {
-        let flags = self.beyond(given).to_flags().join(" ");
+    /// Its settings that `config` leaves open, as flags for a message.
+    pub(super) fn describe(&self, config: &RunConfig) -> String {
+        let flags = self.beyond(config).to_flags().join(" ");
         if flags.is_empty() { "the usual recipe".to_owned() } else { format!("`{flags}`") }
     }
+}
+
+fn unless_typed<T>(chosen: Option<T>, typed: Option<T>) -> Option<T> {
+    if typed.is_some() { None } else { chosen }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Networks {
     Fastest,
     Pair,
-    /// The typed ones, or else those that the photos get without a flag.
+    /// The typed networks, or else those that the photos get without a flag.
     Usual,
 }
 
@@ -76,7 +110,7 @@ pub(super) struct Recipe {
     is_wide: bool,
 }
 
-/// The strongest first.
+/// All recipes, the strongest first.
 const RECIPES: [Recipe; 5] = [
     Recipe { networks: Networks::Usual, tuning: Some(LONG_TUNING_FACTOR), is_wide: false },
     Recipe { networks: Networks::Usual, tuning: Some(1), is_wide: false },
@@ -92,6 +126,28 @@ pub(super) struct Candidate {
     pub(super) features: Features,
     pub(super) backbone: BackboneId,
     pub(super) tuning: Option<Tuning>,
+}
+
+impl Candidate {
+    /// The network that it tunes, with its side.
+    pub(super) fn tuned_network(&self) -> Option<&BackboneId> {
+        self.tuning.as_ref().map(|tuning| &tuning.network)
+    }
+
+    /// Doubles the branches of its tuning. `None` if that would keep no further machine busy, or if the run cannot afford it.
+    pub(super) fn with_doubled_branches(mut self, machines: usize, images: &Data) -> Option<Self> {
+        let tuning = self.tuning.as_mut().filter(|tuning| tuning.settings.branches.is_none())?;
+        let usual = tuning.spec(images)?;
+        let doubled = 2 * usual.network.branches;
+        let affordable = affordable_branches(usual.network.steps, images.shape().classes);
+        // Fewer branches are the default only where more would cost accuracy.
+        let may_double = u64::from(usual.network.branches) == MAX_DEFAULT_BRANCHES
+            && STEP_MARGIN * u64::from(doubled) <= affordable
+            && machines > useful_machines(&usual.run_plan());
+        tuning.settings.branches = Some(doubled);
+        self.choice.branches = Some(doubled);
+        (may_double && tuning.spec(images).is_some()).then_some(self)
+    }
 }
 
 pub(super) struct Tuning {
@@ -111,14 +167,14 @@ impl Tuning {
 }
 
 impl Recipe {
-    /// Those that the flags allow, the strongest first.
-    pub(super) fn allowed(given: &RunConfig, may_tune: bool) -> impl Iterator<Item = Self> {
-        let tune = given.settings.tune.or((!may_tune).then_some(false));
+    /// The recipes that the flags allow, the strongest first.
+    pub(super) fn allowed(config: &RunConfig, may_tune: bool) -> impl Iterator<Item = Self> {
+        let tune = config.settings.tune.or((!may_tune).then_some(false));
         // Only the long tuning leaves doubled branches more steps than those of the next recipe.
         let [long, shorter @ ..] = RECIPES;
         [long, Self { is_wide: true, ..long }].into_iter().chain(shorter).filter(move |recipe| {
             tune.is_none_or(|tune| tune == recipe.tuning.is_some())
-                && (given.settings.features.is_none() || recipe.networks == Networks::Usual)
+                && (config.settings.features.is_none() || recipe.networks == Networks::Usual)
         })
     }
 
@@ -139,20 +195,21 @@ impl Recipe {
     /// `None` if its networks cannot have the typed settings.
     pub(super) fn candidate(
         self,
-        given: &RunConfig,
+        config: &RunConfig,
         images: &Data,
         default: DefaultNetwork,
     ) -> Option<Candidate> {
         let mut choice = self.choice(default);
-        let mut settings = given.settings.clone().or(choice.beyond(given).settings);
+        let mut settings = config.settings.clone().or(choice.beyond(config).settings);
         let mut features = settings.features.clone().unwrap_or_else(Features::for_photos);
         let weights = resolve(&features, Fallback::Refused).ok()??;
         let network = weights.networks().last()?;
         let last = pretrained_of(&network);
-        let mut typed_sides = settings.resolution.into_iter().chain(given.reading.image_size);
+        let mut typed_sides = settings.resolution.into_iter().chain(config.reading.image_size);
         if last.encoder().is_some() && typed_sides.any(|side| nearest_side(last, side) != side) {
             return None;
         }
+
         let photos = images.shape().train;
         if settings.resolution.is_none() && !has_imported_encoder(&weights) {
             let usual = resolution_of(&framed(&weights, &settings, images));
@@ -161,14 +218,15 @@ impl Recipe {
         let mut backbone = framed(&weights, &settings, images);
         if settings.features.is_none() && default == DefaultNetwork::Siglip {
             features = SIGLIP.to_owned().into();
-            backbone = framed(&siglip(), &given.settings, images);
+            backbone = framed(&siglip(), &config.settings, images);
         }
+
         let mut tuning = None;
         if let Some(multiple) = self.tuning {
             let tuned = last
                 .for_tuning()
                 .filter(|tuned| !tuned.uses_lora() || settings.rules_out_adapters().is_none())?;
-            let side = given.reading.image_size.unwrap_or_else(|| {
+            let side = config.reading.image_size.unwrap_or_else(|| {
                 tuning_side(&settings.for_network(tuned), images.usual_side(), photos)
             });
             let usual = tuning_epochs(&settings, tuned, photos, side);
@@ -201,14 +259,34 @@ pub(super) enum DefaultNetwork {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ff::Optimizer;
+
+    #[test]
+    fn branches_are_doubled_only_for_a_long_run_in_a_room_that_they_leave_idle() {
+        let doubled = |settings, data, machines| {
+            let images = Data::open(data).unwrap();
+            let config = RunConfig { settings, ..RunConfig::default() };
+            let recipe = Recipe::allowed(&config, true).find(|recipe| recipe.is_wide()).unwrap();
+            let wide = recipe
+                .candidate(&config, &images, DefaultNetwork::Pair)?
+                .with_doubled_branches(machines, &images);
+            wide.map(|wide| wide.choice.branches.unwrap())
+        };
+        assert_eq!(doubled(Spec::builder(), "digits:4000+20", 40), Some(16));
+        assert_eq!(doubled(Spec::builder(), "digits:4000+20", 16), None);
+        assert_eq!(doubled(Spec::builder(), "digits:600+20", 40), None);
+        assert_eq!(doubled(Spec::builder().epochs(50), "digits:4000+20", 40), None);
+        assert_eq!(doubled(Spec::builder().branches(8), "digits:4000+20", 40), None);
+        assert_eq!(doubled(Spec::builder().optimizer(Optimizer::Adam), "digits:4000+20", 40), None);
+    }
 
     fn choices(settings: SpecBuilder, may_tune: bool) -> Vec<Choice> {
-        let given = RunConfig { settings, ..RunConfig::default() };
+        let config = RunConfig { settings, ..RunConfig::default() };
         let images = Data::open("digits:800+200").unwrap();
-        Recipe::allowed(&given, may_tune)
+        Recipe::allowed(&config, may_tune)
             .filter(|recipe| !recipe.is_wide())
             .filter_map(|recipe| {
-                Some(recipe.candidate(&given, &images, DefaultNetwork::Siglip)?.choice)
+                Some(recipe.candidate(&config, &images, DefaultNetwork::Siglip)?.choice)
             })
             .collect()
     }

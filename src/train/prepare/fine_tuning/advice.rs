@@ -1,18 +1,28 @@
 //! What the user is told about `--tune`: its time, where the photos go, and how it compares with the quick model.
 
-use super::cost::{feature_seconds, tuning_seconds};
+use super::{
+    baseline::quick_run,
+    cost::{feature_seconds, tuning_seconds},
+    features_beside,
+};
 use crate::{
     backbone::{Fallback, MIN_SIGLIP_SIDE, default_weights},
     data::{BackboneId, MAX_PHOTO_SIDE, PHOTO_SIDE},
+    env::Env,
     events::{Event, Note, Topic},
     ff::Metrics,
     model::{baseline_answers, baseline_metrics, report::quality::Quality},
     spec::{Features, MANY_PHOTOS, Placement, Run, SIGLIP, Spec, has_imported_encoder, siglip},
     text::duration,
     train::{
-        TrainOptions,
-        config::RunConfig,
-        prepare::{forecast::sample_count, preparation::Pipeline},
+        TrainError, TrainOptions,
+        config::{RunConfig, SpecArgsError},
+        prepare::{
+            compute::Compute,
+            forecast::sample_count,
+            request::{DataRequest, Request},
+            work::Work as _,
+        },
         sim::{EFFICIENCY, likely_speed_up},
         train,
     },
@@ -58,13 +68,13 @@ pub(crate) fn baseline_note(run: &Run) -> Option<Note> {
     )
 }
 
-/// The same as an event; `None` without test photos, and unless the target is a class.
+/// The accuracy of a tuning's quick model as an event; `None` without test photos, and unless the target is a class.
 pub(crate) fn baseline_score(run: &Run) -> Option<Event> {
     let (Quality::Accuracy(accuracy), samples) = baseline_quality(run)? else { return None };
     (samples > 0).then_some(Event::QuickModel { samples, accuracy })
 }
 
-/// With the number of test photos.
+/// The score of a tuning's quick model, and the number of test photos.
 fn baseline_quality(Run { spec, data, .. }: &Run) -> Option<(Quality, u32)> {
     if !spec.target().is_class() {
         let Metrics { metrics, samples, .. } = baseline_metrics(spec, data)?;
@@ -86,7 +96,7 @@ pub(crate) fn exposure_note(spec: &Spec, network: &ffp2p_net::Config) -> Option<
     is_served.then(|| leaving_note("photos", &format!(", downscaled to {side} x {side}"), network))
 }
 
-/// The same before other machines help with the features, whose resolution is known only after the reading.
+/// Says who can get the samples before other machines help with the features, whose resolution is known only after the reading.
 pub(crate) fn sharing_note(config: &RunConfig, network: &ffp2p_net::Config) -> Note {
     if config.has_table() {
         return leaving_note("texts", " as token ids, which reveal them", network);
@@ -184,15 +194,16 @@ impl QuickRun {
 
 /// The last words about a run of photos, given its accuracy.
 pub(crate) enum Verdict {
-    /// Takes a moment.
+    /// Suggests a stronger model. It takes a moment.
     Offer(Box<dyn FnOnce(f64) -> Option<String> + Send>),
-    /// For a tuning without a baseline. Takes as long as the quick model does.
+    /// Compares a tuning without a baseline with a quick model. It takes as long as the quick model does.
     Comparison(Box<dyn FnOnce(f64) -> String + Send>),
 }
 
 impl Verdict {
     /// `None` on a machine without the photos' files, and unless the target is a class.
     pub(crate) fn of(
+        env: &Env,
         config: &RunConfig,
         Run { spec, data, .. }: &Run,
         threads: usize,
@@ -200,7 +211,7 @@ impl Verdict {
         let could_not_win = config.settings.tune == Some(true) && data.backbone().is_some();
         if could_not_win
             || !spec.target().is_class()
-            || data.files().is_empty() && config.data.is_none()
+            || (data.files().is_empty() && config.data.is_none())
         {
             return None;
         }
@@ -216,23 +227,26 @@ impl Verdict {
             };
             return Some(Self::Offer(Box::new(move |accuracy| quick.advice(accuracy))));
         }
+
         // A federated model has learnt from other photos too, so it has no quick counterpart here.
         let is_comparable = spec.form.is_fine_tuning()
             && spec.baseline().is_none()
             && config.settings.compare != Some(false)
             && spec.placement != Placement::Federated;
-        let config = config.clone();
-        let spec = spec.clone();
-        is_comparable.then(|| {
-            Self::Comparison(Box::new(move |tuned| match quick_accuracy(&config, &spec, threads) {
+        if !is_comparable {
+            return None;
+        }
+        let (env, config, spec) = (env.clone(), config.clone(), spec.clone());
+        Some(Self::Comparison(Box::new(move |tuned| {
+            match quick_accuracy(&env, &config, &spec, threads) {
                 Ok(quick) if config.settings.features.is_none() && lacks_default() => {
                     comparison(tuned, quick)
                         + "; without --tune, a better network for the quick model is downloaded"
                 }
                 Ok(quick) => comparison(tuned, quick),
                 Err(why) => format!("the quick model may be better, but could not be tried: {why}"),
-            }))
-        })
+            }
+        })))
     }
 }
 
@@ -241,10 +255,33 @@ fn lacks_default() -> bool {
     default_weights(Fallback::Allowed) != default_weights(Fallback::Refused)
 }
 
-fn quick_accuracy(config: &RunConfig, tuned: &Spec, threads: usize) -> Result<f64, String> {
-    let prepare =
-        || Pipeline::new(config, Fallback::Allowed, &mut |_: &Event| ())?.quick_twin(tuned);
-    let run = prepare().map_err(|error| error.to_string())?;
+/// Why a tuned model cannot be compared with a quick one.
+#[derive(Debug, thiserror::Error)]
+enum ComparisonError {
+    #[error(transparent)]
+    Prepare(#[from] SpecArgsError),
+    #[error(transparent)]
+    Train(#[from] TrainError),
+}
+
+/// The run that a tuned model's photos give without `--tune`.
+fn quick_twin(env: &Env, config: &RunConfig, tuned: &Spec) -> Result<Run, SpecArgsError> {
+    let mut sink = |_: &Event| ();
+    let mut work = Compute::new(env, &Request::new(config, Fallback::Allowed)?, &mut sink);
+    // The same hints as before find the same entry in the cache.
+    let request = DataRequest::from_flags(config, config.init.is_some().then_some(tuned))?;
+    let request = request.with_split(tuned.split_plan());
+    let features = features_beside(&mut work, tuned, &request, config.settings.features.as_ref())?;
+    quick_run(work.session(), config, features)
+}
+
+fn quick_accuracy(
+    env: &Env,
+    config: &RunConfig,
+    tuned: &Spec,
+    threads: usize,
+) -> Result<f64, ComparisonError> {
+    let run = quick_twin(env, config, tuned)?;
     let mut accuracy = 0.0;
     let mut sink = |event: &Event| {
         if let Event::Eval { softmax_accuracy, .. } = event {
@@ -252,17 +289,18 @@ fn quick_accuracy(config: &RunConfig, tuned: &Spec, threads: usize) -> Result<f6
         }
     };
     let options = TrainOptions { threads, ..TrainOptions::default() };
-    train(&run, options, &mut sink).map_err(|error| error.to_string())?;
+    train(&run, options, &mut sink)?;
     Ok(accuracy)
 }
 
 fn comparison(tuned: f64, quick: f64) -> String {
     let figures = format!("tuned {:.1} %, quick {:.1} %", 100.0 * tuned, 100.0 * quick);
-    match tuned < quick {
-        true => format!(
+    if tuned < quick {
+        format!(
             "the quick model is better on these test photos ({figures}): leave --tune out to get it"
-        ),
-        false => format!("on these test photos: {figures}"),
+        )
+    } else {
+        format!("on these test photos: {figures}")
     }
 }
 

@@ -2,23 +2,26 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use super::profile::freeze_weights;
 use crate::{
     backbone::{FeaturesError, blob_of},
     cache::models::keep_model,
     data::{BYTE_CLASSES, BackboneId, Baseline, Data, Fold, counted, folds, label::class_sizes},
-    events::{Note, Stage, Topic, notes::note},
+    env::Env,
+    events::{Note, Stage, Topic},
     ff::Inline,
     model::{
         Fit, Model, ModelError, QuickTrial, RecordedProbabilities, leaves_choice_open, renew_start,
     },
     spec::{Run, Spec},
-    system::pool::Pool,
+    system::{context::Cancelled, pool::Pool},
     train::{
-        config::SpecArgsError,
+        config::{RunConfig, SpecArgsError},
         prepare::{
             cross_validation,
-            preparation::Pipeline,
-            trial::{StageWatch, TrainingFold, fit_network},
+            selection::{forecast_trials, select},
+            session::Session,
+            trial::{StageWatch, TrainingFold, TrialError, fit_network},
             unseen::record_seen,
         },
     },
@@ -39,127 +42,143 @@ const MAX_EXTRA_SCORES: usize = 20_000;
 /// The folds that are tried.
 const MAX_CANDIDATES: usize = 320;
 
-impl Pipeline<'_> {
-    /// The tuning with its finished quick model; or the quick run, if nothing can beat that.
-    pub(super) fn with_early_fit(
-        &self,
-        tuning: Run,
-        features: Data,
-        fold: Fold,
-        weights: &BackboneId,
-    ) -> Result<Run, SpecArgsError> {
-        let photos = fold.held_out.len();
-        let quick = self.quick_run(features)?;
-        let pool = Pool::new(Pool::default_threads(1));
-        let watch = self.stage_watch();
-        let (trial, validation) =
-            validate(&quick, &fold, self.epochs_for_margin(&tuning, &quick), &pool, &watch).unzip();
-        let progress = &self.reader.progress;
-        if leaves_choice_open(photos)
-            && trial.as_ref().is_some_and(|trial| trial.correct == photos)
-            && let Some(photos) = flawless_photos(&quick, &pool)
-        {
-            let message = format!(
-                "the result is the quick model: it gets all {photos} training photos right in cross-validation, so tuning cannot beat it; --compare false tunes anyway"
-            );
-            progress.with_sink(|sink| note(sink, message));
-            self.forecast_trials(&quick, Stage::Train);
-            progress.forecast(Stage::Evaluate, 0.0);
-            return Ok(quick);
+/// The tuning with its finished quick model and its frozen weights; or the quick run, if nothing can beat that.
+pub(in crate::train::prepare) fn add_to(
+    session: &Session<'_>,
+    config: &RunConfig,
+    tuning: Run,
+    features: Data,
+    fold: Fold,
+    weights: &BackboneId,
+) -> Result<Run, SpecArgsError> {
+    let quick = quick_run(session, config, features)?;
+    let pool = session.env.pool();
+    let watch = session.stage_watch();
+    let epochs = epochs_for_margin(config, &tuning, &quick);
+    let (trial, validation) = match validate(&quick, &fold, epochs, &pool, &watch) {
+        Ok(validated) => validated,
+        Err(error) => return do_without(session, error, tuning, weights),
+    };
+
+    let held_out = fold.held_out.len();
+    if leaves_choice_open(held_out)
+        && trial.correct == held_out
+        && let Some(photos) = flawless_photos(session.env, &quick, &pool)?
+    {
+        session.note(format!(
+            "the result is the quick model: it gets all {photos} training photos right in cross-validation, so tuning cannot beat it; --compare false tunes anyway"
+        ));
+        forecast_trials(session, &quick, Stage::Train);
+        session.progress.forecast(Stage::Evaluate, 0.0);
+        return Ok(quick);
+    }
+
+    let model = match train(&quick, &pool, &watch) {
+        Ok(model) => model,
+        Err(error) => return do_without(session, error, tuning, weights),
+    };
+    let validation = config.averages(&quick.spec).then_some(&validation);
+    let file = model.to_baseline_file(&quick.data, None, validation).map_err(not_kept)?;
+    let tuning = record(session, config, tuning, &quick, fold, &file, Some(trial))?;
+    freeze_weights(session, tuning, weights)
+}
+
+/// The run of the quick model on these features, after its trials.
+pub(super) fn quick_run(
+    session: &Session<'_>,
+    config: &RunConfig,
+    features: Data,
+) -> Result<Run, SpecArgsError> {
+    let settings = config.quick_settings();
+    let run = settings.check(features).map_err(SpecArgsError::Spec)?;
+    select(session, run, &settings, Stage::QuickModel)
+}
+
+/// The tuning alone, if the training of its quick model has failed.
+pub(super) fn do_without(
+    session: &Session<'_>,
+    error: TrialError,
+    tuning: Run,
+    weights: &BackboneId,
+) -> Result<Run, SpecArgsError> {
+    match error {
+        TrialError::Cancelled => Err(Cancelled.into()),
+        TrialError::Failed => {
+            session.note("the quick model could not be trained, so the result is the tuned one");
+            freeze_weights(session, tuning, weights)
         }
-        let Some(model) = trial.as_ref().and_then(|_| train(&quick, &pool, &watch)) else {
-            return self.without_quick_model(tuning, weights);
-        };
-        let validation = validation.filter(|_| self.averages(&quick.spec));
-        let file =
-            model.to_baseline_file(&quick.data, None, validation.as_ref()).map_err(not_kept)?;
-        self.with_profile(self.with_baseline(tuning, &quick, fold, &file, trial)?, weights)
     }
+}
 
-    pub(super) fn without_quick_model(
-        &self,
-        tuning: Run,
-        weights: &BackboneId,
-    ) -> Result<Run, SpecArgsError> {
-        let message = "the quick model could not be trained, so the result is the tuned one";
-        self.reader.progress.with_sink(|sink| note(sink, message));
-        self.with_profile(tuning, weights)
+/// Convolutions and tunings get no trials. For labels and numbers, their last steps then answer held-out samples.
+pub(in crate::train::prepare) fn hold_out_for_calibration(mut run: Run) -> Result<Run, ModelError> {
+    let Run { spec, data, .. } = &mut run;
+    if !spec.target().needs_validation()
+        || !spec.network.layers.is_convolutional()
+        || spec.baseline().is_some()
+    {
+        return Ok(run);
     }
-
-    pub(super) fn averages(&self, spec: &Spec) -> bool {
-        self.config.settings.resolved_defaults().photos.ensemble || !spec.target().is_class()
-    }
-
-    /// Convolutions and tunings get no trials. For labels and numbers, their last steps then answer held-out samples.
-    pub(in crate::train::pipeline) fn hold_out_for_calibration(
-        &self,
-        mut run: Run,
-    ) -> Result<Run, ModelError> {
-        let Run { spec, data, .. } = &mut run;
-        if !spec.target().needs_validation()
-            || !spec.network.layers.is_convolutional()
-            || spec.baseline().is_some()
-        {
-            return Ok(run);
+    if let Some(Fold { held_out, .. }) = validation_fold(spec, data, true) {
+        let mut validated = with_validation(spec.clone(), held_out.len());
+        validated.edit(|extensions| extensions.held_out = held_out);
+        if !validated.is_too_long() {
+            *spec = validated;
         }
-        if let Some(Fold { held_out, .. }) = validation_fold(spec, data, true) {
-            let mut validated = with_validation(spec.clone(), held_out.len());
-            validated.edit(|extensions| extensions.held_out = held_out);
-            if !validated.is_too_long() {
-                *spec = validated;
-            }
-        }
-        renew_start(run)
+    }
+    renew_start(run)
+}
+
+/// The epochs of the tuning, if it is granted a [`margin`].
+pub(super) fn epochs_for_margin(config: &RunConfig, tuning: &Run, quick: &Run) -> Option<u64> {
+    let has_margin =
+        config.settings.resolved_defaults().photos.tuning_margin && !quick.spec.is_balanced();
+    has_margin.then_some(tuning.spec.epochs)
+}
+
+/// Caches `file` and names it in the spec. It has the quick model, or without a `trial` the inputs of its fit.
+pub(super) fn record(
+    session: &Session<'_>,
+    config: &RunConfig,
+    mut tuning: Run,
+    quick: &Run,
+    Fold { held_out, .. }: Fold,
+    file: &[u8],
+    trial: Option<QuickTrial>,
+) -> Result<Run, FeaturesError> {
+    let Some(backbone) = quick.data.backbone().cloned() else { return Ok(tuning) };
+    record_seen(session.env, quick);
+    let is_averaged = config.averages(&quick.spec);
+    if leaves_choice_open(held_out.len()) && !is_averaged {
+        let photos = counted(held_out.len(), "validation photo");
+        let message = format!(
+            "{photos} cannot tell whether tuning helps; both models are kept, so that you can compare them on more photos"
+        );
+        let headline = "too few photos to pick a model; try both: `ffp2p export --which`";
+        session.note(Note::new(message).headline(Topic::Warning, headline));
     }
 
-    /// The epochs of the tuning, if it is granted a [`margin`].
-    pub(super) fn epochs_for_margin(&self, tuning: &Run, quick: &Run) -> Option<u64> {
-        (self.config.settings.resolved_defaults().photos.tuning_margin && !quick.spec.is_balanced())
-            .then_some(tuning.spec.epochs)
-    }
+    let id = BackboneId::of(file);
+    keep_model(blob_of(&id), file).map_err(not_kept)?;
 
-    /// Caches `file` and names it in the spec. It has the quick model, or without a `trial` the inputs of its fit.
-    pub(super) fn with_baseline(
-        &self,
-        mut tuning: Run,
-        quick: &Run,
-        Fold { held_out, .. }: Fold,
-        file: &[u8],
-        trial: Option<QuickTrial>,
-    ) -> Result<Run, FeaturesError> {
-        let Some(backbone) = quick.data.backbone().cloned() else { return Ok(tuning) };
-        record_seen(quick);
-        let is_averaged = self.averages(&quick.spec);
-        if leaves_choice_open(held_out.len()) && !is_averaged {
-            let photos = counted(held_out.len(), "validation photo");
-            let message = format!(
-                "{photos} cannot tell whether tuning helps; both models are kept, so that you can compare them on more photos"
-            );
-            let headline = "too few photos to pick a model; try both: `ffp2p export --which`";
-            let message = Note::new(message).headline(Topic::Warning, headline);
-            self.reader.progress.with_sink(|sink| note(sink, message));
-        }
-        let id = BackboneId::of(file);
-        keep_model(blob_of(&id), file).map_err(not_kept)?;
-        let is_late = trial.is_none();
-        let QuickTrial { errors, correct, margin } = trial.unwrap_or_default();
-        let labels =
-            held_out.iter().map(|at| quick.data.train_split().labels()[*at as usize]).collect();
-        tuning.spec = with_validation(tuning.spec, held_out.len());
-        let baseline = Baseline {
-            file: id,
-            backbone,
-            held_out,
-            labels,
-            errors,
-            correct,
-            margin,
-            is_late,
-            is_averaged,
-        };
-        tuning.spec.edit(|extensions| extensions.baseline = Some(Box::new(baseline)));
-        Ok(tuning)
-    }
+    let is_late = trial.is_none();
+    let QuickTrial { errors, correct, margin } = trial.unwrap_or_default();
+    let labels =
+        held_out.iter().map(|at| quick.data.train_split().labels()[*at as usize]).collect();
+    tuning.spec = with_validation(tuning.spec, held_out.len());
+    let baseline = Baseline {
+        file: id,
+        backbone,
+        held_out,
+        labels,
+        errors,
+        correct,
+        margin,
+        is_late,
+        is_averaged,
+    };
+    tuning.spec.edit(|extensions| extensions.baseline = Some(Box::new(baseline)));
+    Ok(tuning)
 }
 
 pub(super) fn not_kept(error: impl std::error::Error) -> FeaturesError {
@@ -173,7 +192,7 @@ pub(super) fn validate(
     epochs_for_margin: Option<u64>,
     pool: &Pool,
     watch: &StageWatch<'_>,
-) -> Option<(QuickTrial, RecordedProbabilities)> {
+) -> Result<(QuickTrial, RecordedProbabilities), TrialError> {
     let after_epoch = count_epochs(quick, 0, watch);
     let training = TrainingFold::new(&quick.data, fold);
     let answers = pool.inside(|| training.run(quick, quick.spec.epochs, pool, &after_epoch))?;
@@ -181,8 +200,9 @@ pub(super) fn validate(
         let outputs = answers.into_validation().outputs(quick.spec.target());
         // Only the choice between two models of classes reads these figures.
         let trial = QuickTrial { errors: vec![0; outputs.nrows()], ..QuickTrial::default() };
-        return Some((trial, RecordedProbabilities::of(&outputs)));
+        return Ok((trial, RecordedProbabilities::of(&outputs)));
     }
+
     let answers = answers.into_classes();
     let correct = answers.correct();
     let trial = QuickTrial {
@@ -191,39 +211,47 @@ pub(super) fn validate(
         margin: epochs_for_margin.and_then(|epochs| margin(fold.held_out.len(), correct, epochs)),
     };
     let calibrated = answers.calibrated(quick.spec.extensions().temperature.unwrap_or(100));
-    Some((trial, RecordedProbabilities::of(&calibrated.mapv(|probability| probability as f32))))
+    Ok((trial, RecordedProbabilities::of(&calibrated.mapv(|probability| probability as f32))))
 }
 
-pub(super) fn train(quick: &Run, pool: &Pool, watch: &StageWatch<'_>) -> Option<Model> {
+pub(super) fn train(quick: &Run, pool: &Pool, watch: &StageWatch<'_>) -> Result<Model, TrialError> {
     let after_epoch = count_epochs(quick, 1, watch);
     let network = pool.inside(|| fit_network(quick, pool, &after_epoch))?;
-    Some(Model::finished(quick.spec.clone(), network))
+    Ok(Model::finished(quick.spec.clone(), network))
 }
 
-/// The stage has two trainings: the trial, and the model.
+/// The callback after each epoch. The stage has two trainings: the trial, and the model.
 fn count_epochs(
     quick: &Run,
     trainings_before: usize,
     watch: &StageWatch<'_>,
-) -> impl Fn() -> bool + Sync {
+) -> impl Fn() -> Result<(), Cancelled> + Sync {
     let epochs = quick.spec.epochs as usize;
     let next = AtomicUsize::new(trainings_before * epochs + 1);
     move || watch(Stage::QuickModel, next.fetch_add(1, Ordering::Relaxed), 2 * epochs)
 }
 
 /// The number of training photos, if they are enough to judge by, and cross-validation gets them all right.
-fn flawless_photos(quick: &Run, pool: &Pool) -> Option<usize> {
-    let photos =
-        Some(quick.data.train_split().count()).filter(|photos| !leaves_choice_open(*photos))?;
-    let correct = pool.map(&Vec::from_iter(quick.data.folds(cross_validation::FOLDS)), |fold| {
-        TrainingFold::new(&quick.data, fold)
-            .run(quick, quick.spec.epochs, &Inline, &|| true)
-            .map_or(0, |trial| trial.into_classes().correct())
+fn flawless_photos(env: &Env, quick: &Run, pool: &Pool) -> Result<Option<usize>, Cancelled> {
+    let photos = quick.data.train_split().count();
+    if leaves_choice_open(photos) {
+        return Ok(None);
+    }
+
+    let folds = Vec::from_iter(quick.data.folds(cross_validation::FOLDS));
+    let correct = pool.map(&folds, |fold| {
+        let training = TrainingFold::new(&quick.data, fold);
+        match training.run(quick, quick.spec.epochs, &Inline, &|| env.check()) {
+            Ok(answers) => Ok(answers.into_classes().correct()),
+            Err(TrialError::Failed) => Ok(0),
+            Err(TrialError::Cancelled) => Err(Cancelled),
+        }
     });
-    (correct.iter().sum::<usize>() == photos).then_some(photos)
+    let correct = correct.into_iter().sum::<Result<usize, _>>()?;
+    Ok((correct == photos).then_some(photos))
 }
 
-/// `None` if the tuning is too small to hold photos out.
+/// The photos that compare the two models; `None` if the tuning is too small to hold any out.
 pub(super) fn validation_fold(tuning: &Spec, features: &Data, is_averaged: bool) -> Option<Fold> {
     held_out_fold(features, is_averaged).filter(|fold| {
         let network = with_validation(tuning.clone(), fold.held_out.len()).network;
@@ -260,13 +288,14 @@ fn enough_photos(photos: usize, classes: usize, is_averaged: bool) -> usize {
     (ENOUGH_PHOTOS * classes / BYTE_CLASSES).max(for_weight).clamp(ENOUGH_PHOTOS, MAX_PHOTOS)
 }
 
-/// Photos that belong together stay on one side, unless such groups are too large or too few for that.
+/// The validation photos. Those that belong together stay on one side, unless such groups are too large or too few for that.
 pub(super) fn held_out_fold(data: &Data, is_averaged: bool) -> Option<Fold> {
     let labels = data.train_split().labels();
     let enough = enough_photos(labels.len(), data.shape().classes, is_averaged);
     let count = FOLDS.max(labels.len() / enough);
     let wanted = labels.len().div_ceil(count);
     let sizes = class_sizes(labels.iter().copied());
+
     let leaves_all_classes = |held_out: &[u32]| {
         let taken = class_sizes(held_out.iter().map(|at| labels[*at as usize]));
         taken.iter().zip(&sizes).all(|(taken, size)| *taken == 0 || taken < size)
@@ -275,11 +304,12 @@ pub(super) fn held_out_fold(data: &Data, is_averaged: bool) -> Option<Fold> {
         (wanted / 2..=2 * wanted).contains(&fold.held_out.len())
             && leaves_all_classes(&fold.held_out)
     };
-    let ungrouped = || folds(labels, &Vec::from_iter(0..labels.len() as u32), count);
-    data.folds(count)
-        .take(MAX_CANDIDATES)
-        .find(suits)
-        .or_else(|| ungrouped().take(MAX_CANDIDATES).find(suits))
+
+    if let Some(grouped) = data.folds(count).take(MAX_CANDIDATES).find(suits) {
+        return Some(grouped);
+    }
+    let ungrouped = Vec::from_iter(0..labels.len() as u32);
+    folds(labels, &ungrouped, count).take(MAX_CANDIDATES).find(suits)
 }
 
 #[cfg(test)]

@@ -3,12 +3,15 @@
 use crate::{
     backbone::{Backbone, least_resolution},
     data::BackboneId,
+    env::Env,
     events::Stage,
     ff::{Kernel, Pretrained},
     model::OodDetector,
     spec::{Run, Spec, pretrained_of, tuning_effort},
-    system::pool::Pool,
-    train::prepare::{forecast::macs, reader::Reader},
+    system::{context::Cancelled, pool::Pool},
+    train::prepare::{
+        fallback::UnlessCancelled as _, forecast::macs, session::Session, work::Work,
+    },
 };
 
 /// Tuning and scoring, in frozen forward passes per photo and epoch. Those of a ResNet use floats.
@@ -35,7 +38,7 @@ pub(super) fn feature_seconds(other: &BackboneId, at_hand: &BackboneId) -> Optio
     Some(seconds * macs(other) / macs(at_hand))
 }
 
-/// The same for a whole tuning of the last network of `weights`.
+/// Seconds on one thread for a whole tuning of the last network of `weights`.
 pub(crate) fn tuning_seconds(
     weights: &BackboneId,
     at_hand: &BackboneId,
@@ -49,7 +52,7 @@ pub(crate) fn tuning_seconds(
     Some(passes(pretrained) * forward * f64::from(photos) * epochs as f64)
 }
 
-/// The last score uses floats.
+/// The last score of a photo, in frozen forward passes. It uses floats.
 pub(crate) const SCORING_PASSES: f64 = 1.6;
 
 /// The photos that a run's steps see.
@@ -69,14 +72,20 @@ pub(crate) fn lora_seconds(Run { spec, data, .. }: &Run, pool: &Pool) -> Option<
 }
 
 /// Forecasts the stages that use the tuned network, which has been loaded.
-pub(super) fn forecast(
-    reader @ Reader { progress, shared_stages, .. }: &Reader<'_>,
+pub(in crate::train::prepare) fn forecast(
+    work: &mut dyn Work<'_>,
     Run { spec, data, .. }: &Run,
     weights: &BackboneId,
-) {
-    let Some(pretrained) = spec.network.layers.pretrained() else { return };
+) -> Result<(), Cancelled> {
+    let Some(pretrained) = spec.network.layers.pretrained() else { return Ok(()) };
     let side = spec.form.height;
-    let Ok(timed) = reader.seconds_per_photo(&weights.clone().with_side(side)) else { return };
+    // If the network cannot be loaded, the stage that needs it says so.
+    let Ok(timed) = work.seconds_per_photo(&weights.clone().with_side(side)).unless_cancelled()?
+    else {
+        return Ok(());
+    };
+
+    let Session { progress, shared_stages, .. } = work.session_mut();
     // By now this machine may be sending the weights to its helpers, which inflates that time severalfold.
     let forward = shared_stages.max_forward_seconds(side).map_or(timed, |most| timed.min(most));
     let profiled = OodDetector::MAX_COMPUTED_PHOTOS.min(data.shape().train as usize);
@@ -84,6 +93,7 @@ pub(super) fn forecast(
         Stage::Profile,
         forward * (profiled * OodDetector::SIDE.pow(2)) as f64 / side.pow(2) as f64,
     );
+
     let tuning = passes(pretrained) * forward * photos_seen(spec);
     let scoring = SCORING_PASSES * forward * f64::from(data.shape().test);
     for (stage, seconds) in [(Stage::FineTune, tuning), (Stage::Evaluate, scoring)] {
@@ -91,4 +101,5 @@ pub(super) fn forecast(
         shared_stages.add(stage, seconds);
     }
     progress.forecast(Stage::Review, scoring);
+    Ok(())
 }

@@ -6,11 +6,15 @@ use bytes::Bytes;
 use ffp2p_proto::MAX_FIT_BYTES;
 use serde::{Deserialize, Serialize};
 
-use super::baseline::{held_out_fold, not_kept, train, validate};
+use super::{
+    baseline::{do_without, epochs_for_margin, held_out_fold, not_kept, record, train, validate},
+    profile::freeze_weights,
+};
 use crate::{
     backbone::{Backbone, Team},
     cache::models,
     data::{BackboneId, Data, Fold, StoredRows, memory},
+    env::Env,
     events::Stage,
     model::{
         LateFindings, OodDetector, QuickTrial, adopt_baseline, computed_baseline,
@@ -19,61 +23,70 @@ use crate::{
     spec::{Run, Spec, feature_count},
     system::pool::Pool,
     train::{
-        config::SpecArgsError,
+        config::{RunConfig, SpecArgsError},
         memory::needed_alone,
-        prepare::{preparation::Pipeline, selection::calibrate, trial::StageWatch},
+        prepare::{
+            checks::check_memory,
+            fallback::UnlessCancelled as _,
+            selection::{calibrate, check_trials, forecast_trials},
+            session::Session,
+            trial::{StageWatch, TrialError},
+        },
     },
 };
 
 /// The first line of the inputs, as JSON. The features of the training photos follow, and then those of the test photos.
 #[derive(Serialize, Deserialize)]
 struct Header {
-    /// That of the quick run, before its trials.
+    /// The spec of the quick run, before its trials.
     spec: String,
     groups: Vec<u32>,
     epochs_for_margin: Option<u64>,
 }
 
-impl Pipeline<'_> {
-    /// With few validation photos, the quick model decides whether there is a tuning at all.
-    pub(super) fn fits_late(&self, features: &Data, held_out: usize) -> bool {
-        let settings = &self.config.settings;
-        let bytes = features.sample_count() as u64 * features.shape().values() as u64;
-        // The rest is left for the header.
-        bytes <= MAX_FIT_BYTES / 8 * 7
-            && settings.late_fit.unwrap_or(
-                settings.resolved_defaults().photos.late_fit && !leaves_choice_open(held_out),
-            )
+/// Whether the quick model is fitted late. With few validation photos, it decides whether there is a tuning at all.
+pub(in crate::train::prepare) fn applies(
+    RunConfig { settings, .. }: &RunConfig,
+    features: &Data,
+    fold: &Fold,
+) -> bool {
+    let bytes = features.sample_count() as u64 * features.shape().values() as u64;
+    let is_default =
+        settings.resolved_defaults().photos.late_fit && !leaves_choice_open(fold.held_out.len());
+    // The rest is left for the header.
+    bytes <= MAX_FIT_BYTES / 8 * 7 && settings.late_fit.unwrap_or(is_default)
+}
+
+/// The tuning with the inputs of its quick model, and its frozen weights.
+///
+/// Without helpers nothing could overlap, so the fit comes first. Otherwise it is left to the node.
+pub(in crate::train::prepare) fn add_to(
+    session: &Session<'_>,
+    config: &RunConfig,
+    tuning: Run,
+    features: Data,
+    fold: Fold,
+    weights: &BackboneId,
+) -> Result<Run, SpecArgsError> {
+    let quick = config.quick_settings().check(features).map_err(SpecArgsError::Spec)?;
+    check_memory(session.env, &quick)?;
+    check_trials(session, &quick)?;
+
+    let inputs = encode(&quick, epochs_for_margin(config, &tuning, &quick)).map_err(not_kept)?;
+    let run = record(session, config, tuning.clone(), &quick, fold, &inputs, None)?;
+    let run = freeze_weights(session, run, weights)?;
+    if session.trusted_team().is_some_and(Team::has_room) || computed_baseline(&run.spec).is_some()
+    {
+        for stage in [Stage::Select, Stage::QuickModel, Stage::Profile] {
+            session.progress.forecast(stage, 0.0);
+        }
+        return Ok(run);
     }
 
-    /// Without helpers nothing could overlap, so the fit comes first. Otherwise it is left to the node.
-    pub(super) fn with_late_fit(
-        &self,
-        tuning: Run,
-        features: Data,
-        fold: Fold,
-        weights: &BackboneId,
-    ) -> Result<Run, SpecArgsError> {
-        let quick = self.config.quick_settings().check(features).map_err(SpecArgsError::Spec)?;
-        self.check_memory(&quick)?;
-        self.check_trials(&quick)?;
-        let inputs = encode(&quick, self.epochs_for_margin(&tuning, &quick)).map_err(not_kept)?;
-        let run = self.with_profile(
-            self.with_baseline(tuning.clone(), &quick, fold, &inputs, None)?,
-            weights,
-        )?;
-        if self.reader.help().is_some_and(Team::has_room) || computed_baseline(&run.spec).is_some()
-        {
-            for stage in [Stage::Select, Stage::QuickModel, Stage::Profile] {
-                self.reader.progress.forecast(stage, 0.0);
-            }
-            return Ok(run);
-        }
-        self.forecast_trials(&quick, Stage::QuickModel);
-        match fit(&run, &inputs, &Pool::new(Pool::default_threads(1)), &self.stage_watch()) {
-            Some(_) => Ok(run),
-            None => self.without_quick_model(tuning, weights),
-        }
+    forecast_trials(session, &quick, Stage::QuickModel);
+    match fit(session.env, &run, &inputs, &session.env.pool(), &session.stage_watch()) {
+        Ok(_) => Ok(run),
+        Err(error) => do_without(session, error, tuning, weights),
     }
 }
 
@@ -86,7 +99,9 @@ fn encode(
         serde_json::to_vec(&Header { spec, groups: data.groups().to_vec(), epochs_for_margin })?;
     file.push(b'\n');
     for split in [data.train_split(), data.test_split()] {
-        split.read(0..split.count()).rows().for_each(|row| file.extend(row));
+        for row in split.read(0..split.count()).rows() {
+            file.extend(row);
+        }
     }
     Ok(file)
 }
@@ -105,63 +120,65 @@ fn decode(tuning: &Run, inputs: &[u8]) -> Option<(Run, Option<u64>)> {
     Some((Run::of(spec, data).ok()?, epochs_for_margin))
 }
 
-/// Makes the file of a tuning's quick model, and caches it. `None` if the inputs are invalid, memory is lacking, the training
-/// diverges, or `watch` stops it.
+/// Makes the file of a tuning's quick model, and caches it. Invalid inputs and a lack of memory count as a failure.
 pub(crate) fn fit(
+    env: &Env,
     tuning: &Run,
     inputs: &[u8],
     pool: &Pool,
     watch: &StageWatch<'_>,
-) -> Option<Bytes> {
-    let (mut quick, epochs_for_margin) = decode(tuning, inputs)?;
-    memory::require(needed_alone(&quick, 1, 1)).ok()?;
-    calibrate(&mut quick, pool, watch);
-    let file = quick_file(tuning, &quick, epochs_for_margin, pool, watch)?;
+) -> Result<Bytes, TrialError> {
+    let (mut quick, epochs_for_margin) = decode(tuning, inputs).ok_or(TrialError::Failed)?;
+    memory::require(needed_alone(&quick, 1, 1)).map_err(|_| TrialError::Failed)?;
+
+    calibrate(&mut quick, pool, watch)?;
+    let file = quick_file(env, tuning, &quick, epochs_for_margin, pool, watch)?;
     models::keep_computed(tuning.spec.run_id(), file.clone());
-    Some(file)
+    Ok(file)
 }
 
 /// Trains the quick member of an ensemble again, for this process. Returns false if the tuning names another one.
-pub(crate) fn refit_quick_model(tuning: &Run, quick: &Run) -> bool {
-    let pool = Pool::new(Pool::default_threads(1));
-    quick_file(tuning, quick, None, &pool, &|_, _, _| true)
-        .is_some_and(|file| adopt_baseline(&tuning.spec, file))
+pub(crate) fn refit_quick_model(env: &Env, tuning: &Run, quick: &Run) -> bool {
+    quick_file(env, tuning, quick, None, &env.pool(), &|_, _, _| Ok(()))
+        .is_ok_and(|file| adopt_baseline(&tuning.spec, file))
 }
 
 fn quick_file(
+    env: &Env,
     tuning: &Run,
     quick: &Run,
     epochs_for_margin: Option<u64>,
     pool: &Pool,
     watch: &StageWatch<'_>,
-) -> Option<Bytes> {
-    let baseline = tuning.spec.baseline()?;
+) -> Result<Bytes, TrialError> {
+    let baseline = tuning.spec.baseline().ok_or(TrialError::Failed)?;
     let fold = held_out_fold(&quick.data, baseline.is_averaged)
-        .filter(|fold| fold.held_out == baseline.held_out)?;
+        .filter(|fold| fold.held_out == baseline.held_out)
+        .ok_or(TrialError::Failed)?;
+
     let (trial, validation) = validate(quick, &fold, epochs_for_margin, pool, watch)?;
     let model = train(quick, pool, watch)?;
     let findings =
-        if baseline.is_late { Some(findings(tuning, trial, pool, watch)?) } else { None };
+        if baseline.is_late { Some(findings(env, tuning, trial, pool, watch)?) } else { None };
+
     let validation = baseline.is_averaged.then_some(&validation);
-    model.to_baseline_file(&quick.data, findings.as_ref(), validation).ok().map(Bytes::from)
+    let file = model.to_baseline_file(&quick.data, findings.as_ref(), validation);
+    file.map(Bytes::from).map_err(|_| TrialError::Failed)
 }
 
 fn findings(
+    env: &Env,
     tuning: &Run,
     trial: QuickTrial,
     pool: &Pool,
     watch: &StageWatch<'_>,
-) -> Option<LateFindings> {
-    let frozen = tuning.spec.frozen_weights()?;
-    let report = |done, of| _ = watch(Stage::Profile, done, of);
-    let detector = OodDetector::of_photos(
-        frozen,
-        &*Backbone::cached(frozen).ok()?,
-        &tuning.data,
-        pool,
-        &report,
-    );
-    tuning.data.check().ok()?;
+) -> Result<LateFindings, TrialError> {
+    let frozen = tuning.spec.frozen_weights().ok_or(TrialError::Failed)?;
+    let network = Backbone::cached(frozen).unless_cancelled()?.map_err(|_| TrialError::Failed)?;
+    let report = |done, of| watch(Stage::Profile, done, of);
+    let detector = OodDetector::of_photos(frozen, &network, &tuning.data, pool, &report)?;
+    tuning.data.check().map_err(|_| TrialError::Failed)?;
+
     let run = tuning.spec.run_id();
-    Some(LateFindings { run, trial, ood_detector: detector.map(|detector| detector.to_text()) })
+    Ok(LateFindings { run, trial, ood_detector: detector.map(|detector| detector.to_text()) })
 }

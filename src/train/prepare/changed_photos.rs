@@ -9,11 +9,10 @@ use std::{
     time::SystemTime,
 };
 
-use super::Reader;
+use super::{fallback::MayBeCancelled, work::Work};
 use crate::{
     backbone::FeaturesError,
     data::{Source, counted, image_paths, listed_names},
-    events::notes::note,
     system::pool::Pool,
     train::config::SpecArgsError,
 };
@@ -26,7 +25,7 @@ const BATCH: usize = 4096;
 const MAX_THREADS: usize = 4;
 
 /// An error that may mean that a photo was not found again.
-pub(crate) trait ReadError {
+pub(crate) trait ReadError: MayBeCancelled {
     fn is_lost_photo(&self) -> bool;
 }
 
@@ -105,91 +104,106 @@ impl Change {
     }
 }
 
-impl Reader<'_> {
-    /// The result of `read` for the photos as they are at its end. Notes name those that have changed.
-    pub(crate) fn following_changes<T, E: ReadError>(
-        &self,
-        source: &Source,
-        read: impl Fn() -> Result<T, E>,
-    ) -> Result<T, E> {
-        self.repeat_reading(source, true, read)
-    }
+/// The result of `read` for the photos as they are at its end. Notes name those that have changed.
+pub(crate) fn following_changes<'a, T, E: ReadError>(
+    work: &mut dyn Work<'a>,
+    source: &Source,
+    read: impl FnMut(&mut dyn Work<'a>) -> Result<T, E>,
+) -> Result<T, E> {
+    repeat_reading(work, source, true, read)
+}
 
-    /// The same for the files of an existing run, where a complete reading is kept whatever has changed since.
-    pub(crate) fn surviving_changes<T, E: ReadError>(
-        &self,
-        source: &Source,
-        read: impl Fn() -> Result<T, E>,
-    ) -> Result<T, E> {
-        self.repeat_reading(source, false, read)
-    }
+/// [`following_changes`] for the files of an existing run, where a complete reading is kept whatever has changed since.
+pub(crate) fn surviving_changes<'a, T, E: ReadError>(
+    work: &mut dyn Work<'a>,
+    source: &Source,
+    read: impl FnMut(&mut dyn Work<'a>) -> Result<T, E>,
+) -> Result<T, E> {
+    repeat_reading(work, source, false, read)
+}
 
-    fn repeat_reading<T, E: ReadError>(
-        &self,
-        source: &Source,
-        mut may_discard: bool,
-        read: impl Fn() -> Result<T, E>,
-    ) -> Result<T, E> {
-        let Source::Folder { path } = source else { return read() };
-        let mut before = Listing::of(path);
-        let mut readings = 0;
-        loop {
-            let result = read();
-            readings += 1;
-            let after = Listing::of(path);
-            let changes = before.changes(&after);
-            let is_stale = match &result {
-                // An unplugged disk is no reason to give up a complete set.
-                Ok(_) => may_discard && !changes.is_empty() && !after.0.is_empty(),
-                Err(error) => error.is_lost_photo() || !changes.is_empty(),
-            };
-            let repeats = is_stale && readings < MAX_READINGS;
-            for (change, names) in changes {
-                let outcome = match change {
-                    Change::Vanished if repeats => ", and will be left out",
-                    Change::Moved | Change::Edited if repeats => ", and will be read again",
-                    _ if result.is_ok() => ", but what was already read is used",
-                    Change::Vanished | Change::Moved | Change::Edited => "",
-                };
-                let count = counted(names.len(), "photo");
-                let message = format!(
-                    "{count} {} during the job{outcome}: {}",
-                    change.verb(),
-                    listed_names(&names)
-                );
-                self.progress.with_sink(|sink| note(sink, message));
-            }
-            if !repeats {
-                return result;
-            }
-            // Somebody who keeps sorting photos must not hold the job up.
-            may_discard &= result.is_err();
-            before = after;
+fn repeat_reading<'a, T, E: ReadError>(
+    work: &mut dyn Work<'a>,
+    source: &Source,
+    mut may_discard: bool,
+    mut read: impl FnMut(&mut dyn Work<'a>) -> Result<T, E>,
+) -> Result<T, E> {
+    let Source::Folder { path } = source else { return read(work) };
+    let mut before = Listing::of(path);
+    let mut readings = 0;
+    loop {
+        let result = read(work);
+        if result.as_ref().is_err_and(E::is_cancelled) {
+            return result;
         }
+        readings += 1;
+
+        let after = Listing::of(path);
+        let changes = before.changes(&after);
+        let is_stale = match &result {
+            // An unplugged disk is no reason to give up a complete set.
+            Ok(_) => may_discard && !changes.is_empty() && !after.0.is_empty(),
+            Err(error) => error.is_lost_photo() || !changes.is_empty(),
+        };
+        let repeats = is_stale && readings < MAX_READINGS;
+
+        for (change, names) in changes {
+            let outcome = match change {
+                Change::Vanished if repeats => ", and will be left out",
+                Change::Moved | Change::Edited if repeats => ", and will be read again",
+                _ if result.is_ok() => ", but what was already read is used",
+                Change::Vanished | Change::Moved | Change::Edited => "",
+            };
+            let count = counted(names.len(), "photo");
+            let message = format!(
+                "{count} {} during the job{outcome}: {}",
+                change.verb(),
+                listed_names(&names)
+            );
+            work.note(message);
+        }
+
+        if !repeats {
+            return result;
+        }
+        // Somebody who keeps sorting photos must not hold the job up.
+        may_discard &= result.is_err();
+        before = after;
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::{cell::Cell, fs};
+    use std::fs;
 
-    use super::{super::JobKind, *};
+    use super::*;
+    use crate::{
+        env::Env,
+        train::prepare::{Compute, forecast::JobKind, session::Session},
+    };
 
     /// The readings of a folder that loses a photo during each.
     fn readings(result: fn() -> Result<(), FeaturesError>) -> usize {
         let folder = tempfile::tempdir().unwrap();
         let photo = |number: usize| folder.path().join(format!("{number}.png"));
-        (0..2 * MAX_READINGS).for_each(|number| fs::write(photo(number), "x").unwrap());
-        let count = Cell::new(0);
+        for number in 0..2 * MAX_READINGS {
+            fs::write(photo(number), "x").unwrap();
+        }
+        let mut count = 0;
         let mut sink = |_: &_| ();
-        let reader = Reader::new(JobKind { has_network: false, run: None }, &mut sink);
+        let env = Env::process();
+        let mut work = Compute::in_session(
+            Session::new(&env, &mut sink),
+            JobKind { has_network: false, run: None },
+        );
         let outcome =
-            reader.following_changes(&Source::Folder { path: folder.path().into() }, || {
-                fs::remove_file(photo(count.replace(count.get() + 1))).unwrap();
+            following_changes(&mut work, &Source::Folder { path: folder.path().into() }, |_| {
+                fs::remove_file(photo(count)).unwrap();
+                count += 1;
                 result()
             });
         assert_eq!(outcome.is_ok(), result().is_ok());
-        count.get()
+        count
     }
 
     #[test]

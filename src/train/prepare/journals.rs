@@ -5,7 +5,7 @@ use std::{path::PathBuf, sync::Arc};
 use crate::{
     cache::{files::scratch_folder, previews::PreviewCache},
     data::{FrameForecast, Source, Workspace},
-    system::pool::Pool,
+    env::Env,
 };
 
 #[derive(Default)]
@@ -19,15 +19,15 @@ struct Open {
     images: PathBuf,
     workspace: Workspace,
     cache: Option<PreviewCache>,
-    /// The most that a reading has found.
+    /// The most files that a reading has found.
     files: Option<usize>,
 }
 
 impl Drop for Open {
     fn drop(&mut self) {
-        self.cache
-            .iter()
-            .for_each(|cache| cache.end_job(self.workspace.preview_count(), self.files));
+        if let Some(cache) = &self.cache {
+            cache.end_job(self.workspace.preview_count(), self.files);
+        }
     }
 }
 
@@ -46,28 +46,28 @@ impl Journals {
         }
     }
 
-    /// Any error of the cache gives a temporary one.
-    pub(super) fn workspace(&mut self, source: &Source) -> Workspace {
-        let temporary = || Workspace::temporary(&scratch_folder(), Pool::default_threads(1));
-        let Source::Folder { path } = source else {
-            return if matches!(source, Source::Csv { .. }) {
-                temporary()
-            } else {
-                Workspace::default()
-            };
+    /// The workspace for reading `source`. Any error of the cache gives a temporary one.
+    pub(super) fn workspace(&mut self, env: &Env, source: &Source) -> Workspace {
+        let path = match source {
+            Source::Folder { path } => path,
+            Source::Csv { .. } => return temporary(env),
+            _ => return Workspace::default(),
         };
         self.open.take_if(|open| open.images != *path);
         let open = self.open.get_or_insert_with(|| {
-            let cache = PreviewCache::of(path).ok().filter(|_| !self.ignores_index);
-            let (workspace, cache) =
-                cache.and_then(|cache| Some((cache.open(temporary()).ok()?, cache))).unzip();
-            Open {
-                images: path.clone(),
-                workspace: workspace.unwrap_or_else(temporary),
-                cache,
-                files: None,
+            let images = path.clone();
+            if let Ok(cache) = PreviewCache::of(path)
+                && !self.ignores_index
+                && let Ok(workspace) = cache.open(temporary(env))
+            {
+                return Open { images, workspace, cache: Some(cache), files: None };
             }
+            Open { images, workspace: temporary(env), cache: None, files: None }
         });
         open.workspace.clone().with_frames(self.frames.clone())
     }
+}
+
+fn temporary(env: &Env) -> Workspace {
+    Workspace::temporary(&scratch_folder(), env.threads())
 }

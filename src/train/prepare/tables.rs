@@ -1,0 +1,206 @@
+//! The stages of a table, which may have free text.
+//!
+//! Rule: a table that can train without its text does so if the encoder cannot be had, unless a flag asks for the text.
+//! A lack of disk space or memory is always an error.
+
+use super::{fallback::UnlessCancelled as _, request::Request, work::Work};
+use crate::{
+    backbone::{FeaturesError, default_text_encoder, encoding_seconds},
+    data::{BackboneId, Column, Data, DataError, Hints, Remark, Rules, TextColumns, listed_names},
+    ff::Objective,
+    spec::{Features, MULTILINGUAL_ENCODER, Preset, SpecBuilder, multilingual_encoder},
+    train::config::SpecArgsError,
+};
+
+/// Each trial weighs the texts less by this factor.
+const DAMPING: f64 = 4.0;
+const MAX_DAMPINGS: usize = 2;
+
+/// A table as it was read, and the encoder if it has free text.
+pub(super) struct Rows {
+    table: Data,
+    encoder: Option<BackboneId>,
+}
+
+impl Rows {
+    /// The time that the features of its texts will take on one core; `None` without texts.
+    pub(super) fn encoding_seconds(&self) -> Option<f64> {
+        Some(encoding_seconds(self.table.texts()?, self.encoder.as_ref()?))
+    }
+}
+
+fn requires_texts(request: &Request<'_>) -> bool {
+    request.typed_network().is_some() || request.settings().text.is_some()
+}
+
+/// Whether the settings expect one input per numeric column.
+fn has_plain_recipe(settings: &SpecBuilder) -> bool {
+    settings.recipe == Some(Preset::Digits) || settings.objective == Some(Objective::Goodness)
+}
+
+/// The flag that rules free text out.
+fn text_conflict(settings: &SpecBuilder) -> Option<&'static str> {
+    if settings.is_federated() {
+        Some("--placement federated")
+    } else if settings.features == Some(Features::None) {
+        Some("--features none")
+    } else {
+        None
+    }
+}
+
+/// Reads the rows, with their texts if the settings allow those.
+pub(super) fn read(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Data, SpecArgsError> {
+    let settings = request.settings();
+    if !requires_texts(request) {
+        if text_conflict(settings).is_some()
+            || settings.layers.is_some()
+            || has_plain_recipe(settings)
+        {
+            return Ok(read_without_texts(request, work)?);
+        }
+        return Ok(read_with_texts(request, work)?);
+    }
+
+    if let Some(flag) = text_conflict(settings) {
+        return Err(FeaturesError::TextConflict(flag).into());
+    }
+    let table = read_with_texts(request, work)?;
+    if table.texts().is_none() {
+        return Err(FeaturesError::NoTexts.into());
+    }
+    Ok(table)
+}
+
+fn read_with_texts(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Data, DataError> {
+    let text = match &request.settings().text {
+        Some(names) => TextColumns::Named(names.clone()),
+        None if requires_texts(request) => TextColumns::Required,
+        None => TextColumns::Detected,
+    };
+    work.read(&request.data.with_hints(Hints { text, ..request.hints(true) }))
+}
+
+/// Reads a table in detail, unless the settings were written for one input a number.
+fn read_without_texts(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Data, DataError> {
+    let settings = request.settings();
+    let usual = request.data.hints.rules;
+    let mut read = |rules, is_detailed| {
+        work.read(&request.data.with_hints(Hints { rules, ..request.hints(is_detailed) }))
+    };
+    // Federated machines publish the scales of their inputs, and quantiles are the cells of single rows.
+    if settings.is_federated() {
+        return read(usual, false);
+    }
+    let Some(layers) = &settings.layers else {
+        return read(usual, !has_plain_recipe(settings));
+    };
+
+    // The first reading with the width of `--layers` counts. If none has it, the error is that of the detailed one.
+    let fits = |result: &Result<Data, DataError>| {
+        result.as_ref().is_ok_and(|data| data.shape().values() == layers.map(0).values())
+    };
+    let plain = read(usual, false).unless_cancelled()?;
+    if fits(&plain) {
+        return plain;
+    }
+    drop(plain);
+    let detailed = read(usual, true).unless_cancelled()?;
+    if usual == Rules::V06 || fits(&detailed) {
+        return detailed;
+    }
+
+    // The width may count columns that were inputs up to version 0.6.0.
+    for is_detailed in [false, true] {
+        let earlier = read(Rules::V06, is_detailed).unless_cancelled()?;
+        if fits(&earlier) {
+            let remark = Remark::Other("read as version 0.6.0 did, to fit --layers".to_owned());
+            return Ok(earlier?.with_remark(Some(remark)));
+        }
+    }
+    detailed
+}
+
+/// Refuses `--tune` for a table. Only the rows tell whether it has free text, for which there is better advice.
+pub(super) fn refuse_tuning(
+    request: &Request<'_>,
+    work: &mut dyn Work<'_>,
+) -> Result<(), SpecArgsError> {
+    if !request.is_table() {
+        return Ok(());
+    }
+    let has_texts =
+        request.settings().text.is_some() || read_with_texts(request, work)?.texts().is_some();
+    Err(if has_texts { FeaturesError::TextNotTunable } else { FeaturesError::NotImages }.into())
+}
+
+/// Fetches the encoder for the table's free text. If that is missing, the table may be read again without its text.
+pub(super) fn fetch_encoder(
+    request: &Request<'_>,
+    work: &mut dyn Work<'_>,
+    table: Data,
+    typed: Option<BackboneId>,
+) -> Result<Rows, SpecArgsError> {
+    let Some(texts) = table.texts() else { return Ok(Rows { table, encoder: None }) };
+    let encoder = typed.unwrap_or_else(|| {
+        let encoder = default_text_encoder(texts, request.settings());
+        if encoder == multilingual_encoder() {
+            work.note(format!("many texts are not in English, so the encoder is {MULTILINGUAL_ENCODER} (--features chooses another)"));
+        }
+        encoder
+    });
+
+    let missing = match work.fetch_optional(&encoder) {
+        Ok(()) => return Ok(Rows { table, encoder: Some(encoder) }),
+        Err(missing @ FeaturesError::Missing { .. }) => missing,
+        Err(error) => return Err(error.into()),
+    };
+    // A table of nothing but text cannot be read without it.
+    if !requires_texts(request)
+        && let Ok(without) = read_without_texts(request, work).unless_cancelled()?
+    {
+        let columns = listed_names(&Column::text_names(table.table()));
+        work.note(format!(
+            "warning: the model will not understand the free text in {columns}, because {missing}"
+        ));
+        work.show(&without, false);
+        return Ok(Rows { table: without, encoder: None });
+    }
+
+    // Only the first error says why the encoder was not fetched.
+    work.require(&encoder).map_err(|_| missing)?;
+    Ok(Rows { table, encoder: Some(encoder) })
+}
+
+/// The rows with the features of their texts.
+///
+/// A thousand inputs of a text that says little would drown the other columns, so trials weigh them. Only the defaults
+/// play a part in that, so equal files give equal data sets.
+pub(super) fn encode(
+    request: &Request<'_>,
+    work: &mut dyn Work<'_>,
+    Rows { table, encoder }: Rows,
+) -> Result<Data, SpecArgsError> {
+    let Some(encoder) = encoder else { return Ok(table) };
+    let encoded = work.text_features(table, &encoder)?;
+    let mut inputs = encoded.fit_inputs();
+    let others = Column::before_texts(&inputs).len();
+    let mut best = encoded.with_inputs(inputs.clone())?;
+    if others == 0 {
+        return Ok(best);
+    }
+
+    let is_brief = request.settings().resolved_defaults().brief_text_trials;
+    let Some(mut least) = work.default_loss(&best, is_brief)? else { return Ok(best) };
+    for _ in 0..MAX_DAMPINGS {
+        for input in &mut inputs[others..] {
+            input.deviation *= DAMPING;
+        }
+        let damped = encoded.with_inputs(inputs.clone())?;
+        match work.default_loss(&damped, is_brief)? {
+            Some(loss) if loss < least => (best, least) = (damped, loss),
+            _ => break,
+        }
+    }
+    Ok(best)
+}
