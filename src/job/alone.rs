@@ -27,7 +27,7 @@ use crate::{
         config::{
             RunConfig,
             repeated::{entry_for, notes_on_earlier_run},
-            upgrades::record_start,
+            run_inputs::record_start,
         },
         train_and_store,
     },

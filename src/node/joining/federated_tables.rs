@@ -5,7 +5,7 @@ use super::{discovery::FoundRun, search::discover_runs};
 use crate::{
     node::JoinError,
     spec::{Placement, Run, Spec, shape_of},
-    train::config::{RunConfig, upgrades::on_given_data},
+    train::config::{RunConfig, run_inputs::on_given_data},
 };
 
 fn has_private_tables(spec: &Spec) -> bool {

@@ -38,8 +38,7 @@ use crate::{
     train::config::{
         RunConfig,
         repeated::entry_for,
-        run_inputs::{cache_start_model, record_data_path},
-        upgrades::record_start,
+        run_inputs::{cache_start_model, record_data_path, record_start},
     },
 };
 

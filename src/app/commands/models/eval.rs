@@ -38,7 +38,7 @@ use crate::{
     spec::{Classifier, Spec},
     system::pool::Pool,
     text::shown_path,
-    train::prepare::{DataRequest, Reader},
+    train::prepare::{Compute, DataRequest, following_changes, read_unseen},
 };
 
 const ALL_SEEN: &str = "the model was trained on all of these samples or on related ones, so any accuracy would be \
@@ -64,9 +64,10 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     require_backbone_of_file(&model)?;
     let mut sink = JobProgress::new(view::for_command(args.json, false)).after_a_second();
     let data = {
-        let reader = Reader::for_spec(&model.spec, &mut sink);
-        let read = || reader.read_unseen(&model.spec, &request, args.test_share);
-        reader.following_changes(&request.source, read)?
+        let mut work = Compute::for_spec(env, &model.spec, &mut sink);
+        following_changes(&mut work, &request.source, |work| {
+            read_unseen(work, &model.spec, &request, args.test_share)
+        })?
     };
     let data =
         data.ok_or_else(|| CommandError::Usage(format!("--data {}: {ALL_SEEN}", args.data)))?;

@@ -24,7 +24,10 @@ use crate::{
     train::{
         TrainOptions,
         config::run_inputs::{local_data, with_local_start_model},
-        prepare::{DataRequest, Reader, fine_tuning::late_fit::refit_quick_model},
+        prepare::{
+            Compute, DataRequest, fine_tuning::late_fit::refit_quick_model, samples_of,
+            surviving_changes,
+        },
         train_and_store,
     },
 };
@@ -132,8 +135,10 @@ fn data_of(
             .with_target(args.target.as_deref())?
             .with_label_columns(&args.repeated_target.label_columns);
         require_backbone_of_file(model)?;
-        let reader = Reader::for_spec(spec, sink).without_index();
-        return Ok(reader.surviving_changes(&request.source, || reader.read_for(spec, &request))?);
+        let mut work = Compute::for_spec(env, spec, sink).without_index();
+        return Ok(surviving_changes(&mut work, &request.source, |work| {
+            samples_of(work, spec, &request)
+        })?);
     }
     local_data(&spec.data)?.ok_or_else(|| {
         let model = shown_path(&args.model);

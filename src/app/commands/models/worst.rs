@@ -11,8 +11,10 @@ use crate::{
         report::mistakes::{NamedMistake, PhotoPaths, TableRow},
     },
     train::prepare::{
-        DataRequest, Reader,
+        Compute, DataRequest,
         cross_validation::{CrossValidation, JudgedPhoto, judge_folds},
+        fine_tuning::features_beside,
+        samples_of, surviving_changes,
     },
 };
 
@@ -53,19 +55,19 @@ pub(super) fn on_training_photos(
     }
     let request = request.with_reading(Reading { test_only: false, ..request.reading.clone() });
     let spec = &model.spec;
-    let reader = Reader::for_spec(spec, &mut sink);
+    let mut work = Compute::for_spec(env, spec, &mut sink);
     let source = &request.source;
     let data = match (spec.form.backbone(), spec.form.frame()) {
-        (Some(_), _) => reader.surviving_changes(source, || reader.read_for(spec, &request))?,
+        (Some(_), _) => surviving_changes(&mut work, source, |work| samples_of(work, spec, &request))?,
         (None, Some(_)) => {
-            reader.surviving_changes(source, || reader.features_beside(spec, &request, None))?
+            surviving_changes(&mut work, source, |work| features_beside(work, spec, &request, None))?
         }
         (None, None) => return Err(CommandError::Usage(
             "training photos are evaluated only for quick and tuned models, and this one reads pixels"
                 .to_owned(),
         )),
     };
-    drop(reader);
+    drop(work);
     let Some(CrossValidation { data, folds, warning }) = CrossValidation::new(&data) else {
         return Ok(Vec::new());
     };

@@ -18,7 +18,7 @@ use crate::{
     node::joining::backbone::{NetworkSource, load_backbone, with_backbone},
     spec::{Run, Spec},
     train::{
-        advice::pixel_note, config::SpecFlags, prepare::dry_run::rehearse_tuning, sim::QuickModel,
+        advice::pixel_note, config::SpecFlags, prepare::dry_run::outline_tuning, sim::QuickModel,
     },
 };
 
@@ -43,7 +43,7 @@ pub(crate) fn prepare_to_simulate(
     args: SpecFlags,
     times_steps: bool,
 ) -> Result<(Run, Option<QuickModel>), CommandError> {
-    let Some((run, quick_model)) = rehearse_tuning(&args.clone().read()?, &mut to_stderr)? else {
+    let Some((run, quick_model)) = outline_tuning(&args.clone().read()?, &mut to_stderr)? else {
         let run = prepare_to_measure(args)?;
         let quick_model = QuickModel::of(&run.spec);
         return Ok((run, quick_model));

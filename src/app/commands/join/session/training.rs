@@ -33,8 +33,7 @@ use crate::{
     train::config::{
         RunConfig,
         repeated::notes_on_earlier_run,
-        run_inputs::{cache_start_model, record_data_path, recorded_data_path},
-        upgrades::record_start,
+        run_inputs::{cache_start_model, record_data_path, record_start, recorded_data_path},
     },
 };
 
