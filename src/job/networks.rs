@@ -54,7 +54,7 @@ impl<'a> NetworkFetcher<'a> {
     }
 
     /// Downloads the repositories that `--features` names for the first time.
-    pub(super) fn get_named(&self, sink: &mut dyn EventSink) -> Result<(), FeaturesError> {
+    pub(super) fn get_named(&self, sink: &mut dyn EventSink) -> Result<(), SpecArgsError> {
         for name in self.config.settings.features.iter().flat_map(unpinned_names) {
             self.source.get_named(self.env, &name, sink).map_err(|why| match why {
                 FetchError::Cancelled => Cancelled.into(),

@@ -21,13 +21,13 @@ pub(crate) mod fine_tuning;
 mod forecast;
 mod framing;
 mod journals;
-mod library;
 mod photos;
 mod request;
 mod run_files;
 mod samples;
 pub(crate) mod selection;
 mod session;
+mod standalone;
 mod tables;
 mod trial;
 mod unseen;
@@ -41,8 +41,9 @@ pub(crate) use self::{
     fallback::UnlessCancelled,
     forecast::USUAL_FEATURES,
     request::{DataRequest, Request},
-    run_files::{read_for, samples_of},
+    run_files::samples_of,
     samples::read_and_show,
+    standalone::read_for,
     unseen::{read_unseen, record_seen},
     work::Work,
 };

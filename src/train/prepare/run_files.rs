@@ -2,33 +2,12 @@
 //!
 //! Rule: the run's own files get their original split, also if an earlier version read them in another way.
 
-use super::{
-    changed_photos::surviving_changes, compute::Compute, fallback::UnlessCancelled as _,
-    request::DataRequest, work::Work,
-};
+use super::{fallback::UnlessCancelled as _, request::DataRequest, work::Work};
 use crate::{
     backbone::{FeaturesError, PhotoStorage, pooled::Pooled},
-    data::{BackboneId, Data, Hints, PRIVATE, Reading, Rules, Source, SplitRule, Turn, kind_of},
-    env::Env,
-    events::EventSink,
+    data::{BackboneId, Data, Hints, PRIVATE, Rules, Source, SplitRule, Turn, kind_of},
     spec::Spec,
 };
-
-/// Reads files with the options of the run `spec`.
-pub(crate) fn read_for(
-    env: &Env,
-    spec: &Spec,
-    source: &Source,
-    reading: Reading,
-    sink: &mut dyn EventSink,
-) -> Result<Data, FeaturesError> {
-    let mut request = DataRequest::from_spec(spec, source.clone(), reading);
-    request.hints.is_federated = spec.data.starts_with(PRIVATE);
-
-    let mut work = Compute::for_spec(env, spec, sink);
-    let data = surviving_changes(&mut work, source, |work| samples_of(work, spec, &request))?;
-    Ok(in_classes_of(spec, data))
-}
 
 /// The samples that the run `spec` makes of these files.
 pub(crate) fn samples_of(
@@ -191,7 +170,7 @@ fn without_recorded_choices(spec: &Spec, hints: &Hints) -> Option<Hints> {
 }
 
 /// A machine of a federated run need not have samples of every class.
-fn in_classes_of(spec: &Spec, data: Data) -> Data {
+pub(super) fn in_classes_of(spec: &Spec, data: Data) -> Data {
     // `--classes` may add unnamed ones, which are no part of the run's form.
     let named = spec.form.classes.len();
     let names = spec.form.names(if named > 0 { named } else { spec.network.classes });

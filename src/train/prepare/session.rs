@@ -204,7 +204,7 @@ mod tests {
     use super::*;
     use crate::{
         cache::files::INDEX,
-        data::{Hints, Rules},
+        data::{Hints, Reading, Rules},
         spec::Spec,
         train::prepare::read_for,
     };

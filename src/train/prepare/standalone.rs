@@ -1,16 +1,38 @@
-//! The library's ways to prepare a run without a job: nothing is downloaded, and no earlier run is looked for.
+//! Reads files and prepares runs outside a job: nothing is downloaded, and no earlier run is looked for.
 
 use std::{sync::mpsc, thread};
 
-use super::{compute::Compute, prepare, request::Request};
+use super::{
+    changed_photos::surviving_changes,
+    compute::Compute,
+    prepare,
+    request::{DataRequest, Request},
+    run_files::{in_classes_of, samples_of},
+};
 use crate::{
-    backbone::Fallback,
-    data::Watch,
+    backbone::{Fallback, FeaturesError},
+    data::{Data, PRIVATE, Reading, Source, Watch},
     env::Env,
     events::{Event, EventSink, Stage},
-    spec::Run,
+    spec::{Run, Spec},
     train::config::{RunConfig, SpecArgsError},
 };
+
+/// Reads files with the options of the run `spec`.
+pub(crate) fn read_for(
+    env: &Env,
+    spec: &Spec,
+    source: &Source,
+    reading: Reading,
+    sink: &mut dyn EventSink,
+) -> Result<Data, FeaturesError> {
+    let mut request = DataRequest::from_spec(spec, source.clone(), reading);
+    request.hints.is_federated = spec.data.starts_with(PRIVATE);
+
+    let mut work = Compute::for_spec(env, spec, sink);
+    let data = surviving_changes(&mut work, source, |work| samples_of(work, spec, &request))?;
+    Ok(in_classes_of(spec, data))
+}
 
 impl RunConfig {
     /// Reads the data set and builds the run. Photos may take minutes, and `sink` gets the progress of each stage.
