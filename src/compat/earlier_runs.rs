@@ -7,13 +7,12 @@ use std::{cmp::Reverse, fs, path::Path};
 use crate::{
     backbone::{causes_in_settings, initial_weights},
     data::{Data, PRIVATE, kind_of},
-    env::Env,
+    env::{Cancelled, Env},
     events::{EventSink, notes::note},
     ff::Delta,
     model::baseline_file,
     spec::{DefaultsVersion, Placement, Run, Spec, SpecBuilder, shape_of},
     store::{Disk, Origin, StateDir, is_earlier_format, kept::opening::NONE, quick_model},
-    system::context::Cancelled,
     train::{
         config::{
             RunConfig,
@@ -42,7 +41,7 @@ impl<'a> EarlierRuns<'a> {
     /// Looks in `store`, or else in the user's stores.
     pub(crate) fn find(env: &'a Env, config: &'a RunConfig, store: Option<&'a Path>) -> Self {
         let typed = config.portable_flags();
-        let mut kept = origins(store);
+        let mut kept = origins(env, store);
         kept.sort_by_key(|run| Reverse(run.opened));
         let own = Vec::from_iter(
             kept.iter().filter(|run| run.flags.as_ref() == Some(&typed)).map(|run| &run.spec),
@@ -52,7 +51,7 @@ impl<'a> EarlierRuns<'a> {
 
         kept.retain(|run| run.flags.as_ref() == Some(&typed) && !complete.contains(&run.spec));
         for run in &kept {
-            quick_model::restore(&run.store, &run.spec);
+            quick_model::restore(env, &run.store, &run.spec);
         }
         Self { env, config, store, unfinished: kept }
     }
@@ -91,7 +90,7 @@ impl<'a> EarlierRuns<'a> {
         let RunConfig { settings, reading, init, .. } = self.config;
         let spec = &run.spec;
         // A fresh run makes a lost quick model again.
-        if spec.baseline().is_some() && baseline_file(spec).is_none() {
+        if spec.baseline().is_some() && baseline_file(self.env, spec).is_none() {
             return false;
         }
 
@@ -190,7 +189,7 @@ impl<'a> EarlierRuns<'a> {
         if fresh.spec.run_id().to_string() == id {
             return Ok(fresh);
         }
-        let kept = origins(self.store);
+        let kept = origins(self.env, self.store);
         let Some(chosen) = kept.iter().find(|run| run.spec.run_id().to_string() == id) else {
             return Ok(fresh);
         };
@@ -199,7 +198,7 @@ impl<'a> EarlierRuns<'a> {
 
     /// The kept run that these flags started under other defaults, or else `fresh`.
     pub(crate) fn kept_or(&self, fresh: Run, sink: &mut dyn EventSink) -> Result<Run, Cancelled> {
-        let kept = origins(self.store);
+        let kept = origins(self.env, self.store);
         let mut earlier = self.by_known_defaults(&kept, &fresh, sink)?;
         if earlier.is_none() {
             earlier = self.by_typed_settings(&kept, &fresh, sink)?;
@@ -334,13 +333,13 @@ impl<'a> EarlierRuns<'a> {
     }
 }
 
-fn origins(store: Option<&Path>) -> Vec<Origin> {
+fn origins(env: &Env, store: Option<&Path>) -> Vec<Origin> {
     let folders = match store {
         Some(none) if none == Path::new(NONE) => Vec::new(),
         Some(folder) => vec![folder.to_owned()],
         None => {
             // `StateDir::runs` would open every database, and skip stores in other formats.
-            let runs = StateDir::of_user().ok().and_then(|state| fs::read_dir(state.path()).ok());
+            let runs = StateDir::of(env).ok().and_then(|state| fs::read_dir(state.path()).ok());
             runs.into_iter().flatten().flatten().map(|entry| entry.path()).collect()
         }
     };

@@ -11,7 +11,6 @@ use crate::{
     events::{Event, EventSink, Note, Topic, notes::note},
     node::{JoinError, joining::backbone::NetworkSource},
     spec::{Features, SIGLIP, siglip, text_description},
-    system::context::Cancelled,
     train::{
         config::{RunConfig, SpecArgsError},
         prepare::Networks,
@@ -55,9 +54,11 @@ impl<'a> NetworkFetcher<'a> {
 
     /// Downloads the repositories that `--features` names for the first time.
     pub(super) fn get_named(&self, sink: &mut dyn EventSink) -> Result<(), SpecArgsError> {
-        for name in self.config.settings.features.iter().flat_map(unpinned_names) {
+        for name in
+            self.config.settings.features.iter().flat_map(|asked| unpinned_names(self.env, asked))
+        {
             self.source.get_named(self.env, &name, sink).map_err(|why| match why {
-                FetchError::Cancelled => Cancelled.into(),
+                FetchError::Cancelled(cancelled) => cancelled.into(),
                 why => {
                     FeaturesError::File { path: name.to_string().into(), reason: why.to_string() }
                 }
@@ -78,18 +79,18 @@ impl<'a> NetworkFetcher<'a> {
             return Err(SpecArgsError::Features(FeaturesError::Missing { id, advice }).into());
         };
         if text_description(&id).is_some()
-            && let Err(FeaturesError::Missing { advice, .. }) = require_files(&id)
+            && let Err(FeaturesError::Missing { advice, .. }) = require_files(self.env, &id)
         {
             return Err(JoinError::NoBackbone { why: why.to_string(), advice });
         }
 
-        let has_stand_in = |weights: fn(Fallback) -> BackboneId| {
-            id == weights(Fallback::Refused) && id != weights(Fallback::Allowed)
+        let has_stand_in = |weights: fn(&Env, Fallback) -> BackboneId| {
+            id == weights(self.env, Fallback::Refused) && id != weights(self.env, Fallback::Allowed)
         };
         let may_stand_in = has_stand_in(resnet_weights)
             || (self.config.settings.features.is_none() && has_stand_in(default_weights));
         if self.config.init.is_some() || !may_stand_in {
-            sink.on_event(&Event::MissingWeights { files: manual_downloads(&id) });
+            sink.on_event(&Event::MissingWeights { files: manual_downloads(self.env, &id) });
             let advice = format!("{advice}, or train on pixels with --features none");
             return Err(JoinError::NoBackbone { why: why.to_string(), advice });
         }
@@ -116,7 +117,7 @@ impl<'a> NetworkFetcher<'a> {
         if self.failure.is_none() {
             let is_optional =
                 is_default && settings.text.is_none() && text_description(id).is_some();
-            let source = if is_optional { source.for_optional() } else { source };
+            let source = if is_optional { source.for_optional(env) } else { source };
             self.failure = source.get(env, id, sink).err();
         }
         self.failure.clone().map_or(Ok(()), Err)
@@ -142,9 +143,9 @@ impl Networks for NetworkFetcher<'_> {
         };
 
         match fetched {
-            Err(FetchError::Cancelled) => Err(Cancelled.into()),
+            Err(FetchError::Cancelled(cancelled)) => Err(cancelled.into()),
             Err(FetchError::Shortage(why)) => Err(FeaturesError::Shortage(why)),
-            Err(FetchError::Unavailable(why)) if is_for_text => match require_files(id) {
+            Err(FetchError::Unavailable(why)) if is_for_text => match require_files(self.env, id) {
                 Err(FeaturesError::Missing { id, advice }) => {
                     Err(FeaturesError::Missing { id, advice: format!("{why}; {advice}") })
                 }
@@ -156,15 +157,16 @@ impl Networks for NetworkFetcher<'_> {
     }
 
     fn obtain(&mut self, features: &Features, sink: &mut dyn EventSink) -> Result<(), FetchError> {
-        for name in unpinned_names(features) {
+        for name in unpinned_names(self.env, features) {
             self.source.get_named(self.env, &name, sink)?;
         }
 
         let unavailable = |error: FeaturesError| FetchError::Unavailable(error.to_string());
-        let Some(weights) = resolve(features, Fallback::Refused).map_err(unavailable)? else {
+        let Some(weights) = resolve(self.env, features, Fallback::Refused).map_err(unavailable)?
+        else {
             return Ok(());
         };
-        check_memory(&weights).map_err(unavailable)?;
+        check_memory(self.env, &weights).map_err(unavailable)?;
         self.source.get(self.env, &weights, sink)
     }
 }
@@ -177,7 +179,7 @@ fn get_stronger(
     sink: &mut dyn EventSink,
 ) -> Result<(), FetchError> {
     let pair = Features::for_photos();
-    match source.for_optional().get(env, id, sink) {
+    match source.for_optional(env).get(env, id, sink) {
         Err(FetchError::Unavailable(why)) => {
             let message = format!(
                 "the more accurate {SIGLIP} is not on this machine, and {why}; --features {pair} skips it"
@@ -189,6 +191,6 @@ fn get_stronger(
         Err(FetchError::Shortage(why)) => {
             Err(FetchError::Shortage(format!("{why}; --features {pair} needs less")))
         }
-        result @ (Ok(()) | Err(FetchError::Cancelled)) => result,
+        result @ (Ok(()) | Err(FetchError::Cancelled(_))) => result,
     }
 }

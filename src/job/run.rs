@@ -35,7 +35,7 @@ pub(super) fn prepare_run(
     }
 
     let notes = DataNotes::default();
-    if config.names_new_network() && config.init.is_none() {
+    if config.names_new_network(env) && config.init.is_none() {
         // The stages cannot begin before its download.
         let request = Request::new(&config, Fallback::Refused).map_err(SpecArgsError::Data)?;
         read_and_show(&request, &mut Compute::new(env, &request, sink).with_notes(Some(&notes)))?;

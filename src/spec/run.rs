@@ -14,7 +14,7 @@ use crate::{
 pub struct Run {
     /// The spec of the run.
     pub spec: Spec,
-    /// Its samples.
+    /// The samples of the run.
     pub data: Data,
     /// The initial model, if any.
     pub start: Option<Start>,
@@ -58,6 +58,7 @@ impl SpecBuilder {
                 settings.first_chapter_steps.filter(|steps| *steps != chapter_steps);
             extensions.extra_lag = settings.extra_lag.filter(|lag| *lag > 0);
         });
+
         // In a tuning, it concerns only the quick model.
         let probe_init =
             settings.probe_init == Some(true) && data.sample_kind() != SampleKind::Photos;
@@ -73,6 +74,7 @@ impl SpecBuilder {
         if may_adjust && settings.adjust_logits == Some(true) {
             spec.network.adjust_logits_for(data.train_split().labels());
         }
+
         spec.check_first_chapter()?;
         spec.check_lag()?;
         spec.check_probe()?;
@@ -109,7 +111,7 @@ impl Run {
         }
     }
 
-    /// The same run with some settings changed, if they fit the others.
+    /// This run with some settings changed, if they fit the others.
     pub(crate) fn with(&self, changed: SpecBuilder) -> Option<Self> {
         Some(Self { spec: rebuild(&self.spec, changed, &self.data).ok()?, ..self.clone() })
     }

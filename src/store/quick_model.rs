@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     cache::models::read,
+    env::Env,
     model::{adopt_baseline, baseline_file},
     spec::Spec,
 };
@@ -16,19 +17,21 @@ pub(crate) fn path(store: &Path, spec: &Spec) -> PathBuf {
     store.join(RUNS).join(spec.run_id().to_string()).join("quick.safetensors")
 }
 
-/// Copies it from the cache, unless the store has it.
-pub(crate) fn save(store: &Path, spec: &Spec) -> Result<(), StoreError> {
+/// Copies the quick model from the cache, unless the store has it.
+pub(crate) fn save(env: &Env, store: &Path, spec: &Spec) -> Result<(), StoreError> {
     let path = path(store, spec);
-    let new = baseline_file(spec).filter(|file| read(&path).as_ref() != Some(file));
-    new.map_or(Ok(()), |file| write_atomic(&path, &file))
+    match baseline_file(env, spec) {
+        Some(file) if read(&path).as_ref() != Some(&file) => write_atomic(&path, &file),
+        _ => Ok(()),
+    }
 }
 
-/// Makes it available to this process, if the cache lacks it.
-pub(crate) fn restore(store: &Path, spec: &Spec) {
+/// Makes the stored quick model available to this process, if the cache lacks it.
+pub(crate) fn restore(env: &Env, store: &Path, spec: &Spec) {
     if spec.baseline().is_some()
-        && baseline_file(spec).is_none()
+        && baseline_file(env, spec).is_none()
         && let Some(file) = read(&path(store, spec))
     {
-        adopt_baseline(spec, file);
+        adopt_baseline(env, spec, file);
     }
 }

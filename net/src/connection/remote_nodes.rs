@@ -13,8 +13,8 @@ use tokio::time::Instant;
 
 use crate::connection::peers::{Peer, Peers};
 use crate::event::Event;
-use crate::io::gossip;
-use crate::io::node_io::{NodeAddress, NodeIo};
+use crate::io::behaviour;
+use crate::io::{NodeAddress, NodeIo};
 use crate::wire::node_id::Slot;
 
 /// After this long a member is announced even without gossip: direct messages still work.
@@ -30,7 +30,7 @@ pub(crate) const ALONE_AFTER: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 struct Remote {
     address: NodeAddress,
-    /// That of its endpoint.
+    /// The key of the node's endpoint.
     key: NodeId,
     run: Option<Hash>,
     is_member: bool,
@@ -45,7 +45,7 @@ pub(crate) struct RemoteNodes {
     topic: Option<TopicHash>,
     /// Bounded by the connections, and by the nodes of a presence.
     all: BTreeMap<NodeId, Remote>,
-    /// By key. Their archives answer even if they show no node.
+    /// The connected endpoints, by key. Their archives answer even if they show no node.
     endpoints: BTreeMap<NodeId, PeerId>,
     /// `None` without a run, while a member is connected, or after the report.
     alone_since: Option<Instant>,
@@ -62,7 +62,7 @@ impl RemoteNodes {
     pub(crate) fn new(run: Option<Hash>, now: Instant) -> Self {
         Self {
             run,
-            topic: run.map(|run| gossip::topic(run).hash()),
+            topic: run.map(|run| behaviour::topic(run).hash()),
             all: BTreeMap::new(),
             endpoints: BTreeMap::new(),
             alone_since: run.map(|_| now),
@@ -74,8 +74,10 @@ impl RemoteNodes {
     }
 
     pub(crate) fn address(&self, node: NodeId) -> Option<NodeAddress> {
-        let endpoint = || Some(NodeAddress { peer: *self.endpoints.get(&node)?, slot: Slot(0) });
-        self.all.get(&node).map(|remote| remote.address).or_else(endpoint)
+        match self.all.get(&node) {
+            Some(remote) => Some(remote.address),
+            None => Some(NodeAddress { peer: *self.endpoints.get(&node)?, slot: Slot(0) }),
+        }
     }
 
     pub(crate) fn member(&self, node: NodeId) -> Option<NodeAddress> {
@@ -92,7 +94,7 @@ impl RemoteNodes {
         members.map(|remote| (remote.key, &remote.address.peer, remote.since))
     }
 
-    /// When it came.
+    /// When a node appeared.
     pub(crate) fn since(&self, node: NodeId) -> Option<Instant> {
         self.all.get(&node).map(|remote| remote.since)
     }
@@ -101,7 +103,7 @@ impl RemoteNodes {
         self.all.iter().map(|(id, remote)| (*id, remote.run)).collect()
     }
 
-    /// Takes over what the peers list, and emits the events for it. A peer that our run does not `admit` has no member.
+    /// Takes over the nodes that the peers list, and emits their events. A peer that our run does not `admit` has no member.
     pub(crate) fn update(
         &mut self,
         io: &mut NodeIo<'_>,
@@ -112,6 +114,7 @@ impl RemoteNodes {
         let mut changes = Changes::default();
         let mut listed = BTreeSet::new();
         self.endpoints = peers.greeted().map(|(id, peer)| (peer.key(), *id)).collect();
+
         for (&peer_id, peer) in peers.greeted() {
             for node in peer.nodes() {
                 let is_member = self.run.is_some() && node.run == self.run;
@@ -121,8 +124,10 @@ impl RemoteNodes {
                 let id = node.slot.node(peer.key());
                 let remote = self.all.entry(id).or_insert_with(|| {
                     let address = NodeAddress { peer: peer_id, slot: node.slot };
-                    changes.new_members.extend(is_member.then_some(address));
-                    greet(io, id, peer, node.run.filter(|_| !is_member));
+                    if is_member {
+                        changes.new_members.push(address);
+                    }
+                    greet(io, id, peer, if is_member { None } else { node.run });
                     Remote {
                         address,
                         key: peer.key(),
@@ -133,10 +138,13 @@ impl RemoteNodes {
                         is_announced: false,
                     }
                 });
-                listed.extend((remote.run == node.run).then_some(id));
+                if remote.run == node.run {
+                    listed.insert(id);
+                }
                 remote.has_subscribed |= self.topic.iter().any(|topic| peer.subscribes_to(topic));
             }
         }
+
         for (&id, remote) in self.all.iter().filter(|(id, _)| !listed.contains(id)) {
             io.counters.gone(id);
             changes.gone.push(id);
@@ -147,6 +155,7 @@ impl RemoteNodes {
             }
         }
         self.all.retain(|id, _| listed.contains(id));
+
         self.announce(io, now);
         changes
     }
@@ -166,19 +175,23 @@ impl RemoteNodes {
 
     /// Records a ping for the nodes of an endpoint.
     pub(crate) fn on_ping(&self, io: &NodeIo<'_>, peer: &PeerId, round_trip: Duration) {
-        let nodes = self.all.iter().filter(|(_, remote)| remote.address.peer == *peer);
-        nodes.for_each(|(id, _)| io.counters.answered(*id, round_trip));
+        for (id, remote) in &self.all {
+            if remote.address.peer == *peer {
+                io.counters.answered(*id, round_trip);
+            }
+        }
     }
 
     /// The endpoints whose subscription must have been lost.
     pub(crate) fn without_subscription(&self, now: Instant) -> impl Iterator<Item = PeerId> {
-        let is_lost = move |remote: &&Remote| {
-            remote.is_member && !remote.has_subscribed && now >= remote.since + SUBSCRIPTION_LOST
-        };
-        self.all.values().filter(is_lost).map(|remote| remote.address.peer)
+        let unsubscribed =
+            self.all.values().filter(|remote| remote.is_member && !remote.has_subscribed);
+        unsubscribed
+            .filter(move |remote| now >= remote.since + SUBSCRIPTION_LOST)
+            .map(|remote| remote.address.peer)
     }
 
-    /// Returns true once when the report is due.
+    /// Returns true once, when it is time to report that this node is alone.
     pub(crate) fn should_report_alone(&mut self, now: Instant) -> bool {
         self.alone_since.take_if(|since| now >= *since + ALONE_AFTER).is_some()
     }
@@ -188,7 +201,9 @@ fn greet(io: &mut NodeIo<'_>, id: NodeId, peer: &Peer, other_run: Option<Hash>) 
     let Some(greeting) = peer.greeting() else { return };
     io.counters.note_host(peer.is_local());
     io.counters.note_machine(id, peer.machine().key());
-    peer.round_trip().into_iter().for_each(|round_trip| io.counters.answered(id, round_trip));
+    if let Some(round_trip) = peer.round_trip() {
+        io.counters.answered(id, round_trip);
+    }
     io.emit(Event::Greeted { peer: id, name: greeting.name.clone() });
     if let Some(run) = other_run {
         io.emit(Event::OtherRun { peer: id, run, version: greeting.version.clone() });
@@ -198,7 +213,7 @@ fn greet(io: &mut NodeIo<'_>, id: NodeId, peer: &Peer, other_run: Option<Hash>) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::{Io, node_io::Port};
+    use crate::io::{Io, Port};
     use crate::wire::greeting::Greeting;
 
     const RUN: Hash = Hash([7; 32]);
@@ -224,7 +239,7 @@ mod tests {
         for subscribes in [false, true] {
             let (mut nodes, mut peers, id) = with_one(Some(RUN), now);
             assert_eq!(update(&mut nodes, &peers, true, now), []);
-            peers.set_subscribed(&id, gossip::topic(RUN).hash(), subscribes);
+            peers.set_subscribed(&id, behaviour::topic(RUN).hash(), subscribes);
             let then = if subscribes { now } else { now + GOSSIP_GRACE };
             assert_eq!(update(&mut nodes, &peers, true, then), [Event::Connected(NODE)]);
             assert_eq!(update(&mut nodes, &peers, true, then), []);
@@ -251,7 +266,7 @@ mod tests {
         let later = now + ALONE_AFTER;
         assert!(!RemoteNodes::new(None, now).should_report_alone(later));
         let (mut nodes, mut peers, id) = with_one(Some(RUN), now);
-        peers.set_subscribed(&id, gossip::topic(RUN).hash(), true);
+        peers.set_subscribed(&id, behaviour::topic(RUN).hash(), true);
         assert_eq!(
             [now, later, later].map(|at| nodes.should_report_alone(at)),
             [false, true, false]

@@ -15,10 +15,10 @@ use crate::nodes::Nodes;
 use crate::wire::frames::{Envelope, NO_RUN, Request, RequestKind};
 use crate::wire::limits::MAX_PRESENCE;
 use crate::wire::messages::encode_presence;
+use crate::wire::messages::{ListedNode, Presence};
 use crate::wire::node_id::Slot;
-use crate::wire::presence::{ListedNode, Presence};
 
-/// The rest of a presence is for its nodes and the ids of runs.
+/// Bytes of the records in a presence. The rest of it is for its nodes and the ids of runs.
 const MAX_RECORD_BYTES: usize = MAX_PRESENCE - 16 * 1024;
 
 /// What a peer has been told.
@@ -40,6 +40,7 @@ impl Told {
         let mut listed = nodes.listed();
         let own: BTreeSet<Hash> = listed.iter().filter_map(|node| node.run).collect();
         let runs = own.iter().copied().chain(peer.runs()).chain(nodes.requests().pinned());
+
         let earlier = std::mem::take(&mut self.records);
         let mut room = MAX_RECORD_BYTES;
         let mut records = Vec::new();
@@ -57,11 +58,15 @@ impl Told {
                 records.push((run, bytes));
             }
         }
+
         listed.retain(|node| node.run.is_none_or(|run| self.records.contains_key(&run)));
         let is_helper = peer.presence().is_some_and(|presence| presence.offer.is_some());
         for node in &mut listed {
-            node.seats.take_if(|_| !is_helper || node.run.is_some_and(|run| peer.stays_in(run)));
+            if !is_helper || node.run.is_some_and(|run| peer.stays_in(run)) {
+                node.seats = None;
+            }
         }
+
         has_news |= self.nodes.replace(listed.clone()).as_ref() != Some(&listed);
         let offer = nodes.offer();
         has_news |= std::mem::replace(&mut self.offer, offer) != offer;
@@ -72,7 +77,7 @@ impl Told {
 #[derive(Debug, Default)]
 pub(crate) struct PresenceSender {
     sent: u64,
-    /// The limit on connections bounds it.
+    /// What each peer has been told. The limit on connections bounds it.
     told: BTreeMap<PeerId, Told>,
 }
 
@@ -85,6 +90,7 @@ impl PresenceSender {
             if told.unanswered.is_some() || told.checked.replace(state) == Some(state) {
                 continue;
             }
+
             let Some(news) = told.news(peer, nodes) else { continue };
             self.sent += 1;
             match encode_presence(&Presence { number: self.sent, ..news }) {
@@ -101,7 +107,9 @@ impl PresenceSender {
 
     /// Returns whether `request` was a presence.
     pub(crate) fn on_answer(&mut self, peer: &PeerId, request: OutboundRequestId) -> bool {
-        self.awaiting(peer, request).map(|told| told.unanswered = None).is_some()
+        let Some(told) = self.awaiting(peer, request) else { return false };
+        told.unanswered = None;
+        true
     }
 
     pub(crate) fn on_failure(&mut self, peer: &PeerId, request: OutboundRequestId) {
@@ -119,7 +127,8 @@ impl PresenceSender {
         self.told.values().any(|told| told.unanswered.is_some() && !told.has_failed)
     }
 
-    /// For every change of its connections. They may have overlapped here and not there, and then it has forgotten us.
+    /// Forgets what a peer was told, at every change of its connections. They may have overlapped here and not there, and
+    /// then the peer has forgotten us.
     pub(crate) fn start_over(&mut self, peer: &PeerId) {
         self.told.remove(peer);
     }

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ffp2p_proto::NodeId;
 use ffp2p_proto::seats::Seats;
-use libp2p::PeerId;
-use libp2p::gossipsub;
+use ffp2p_proto::{Message, NodeId};
 use libp2p::request_response::{OutboundFailure, OutboundRequestId, ResponseChannel};
+use libp2p::{PeerId, gossipsub};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -22,14 +21,14 @@ use crate::exchange::broadcasts::{Broadcasts, Relayed, Room};
 use crate::exchange::inbound::{Inbound, Sender};
 use crate::exchange::outbound::Outbound;
 use crate::handle::{Command, Commands};
-use crate::io::node_io::{NodeAddress, Port};
-use crate::io::{Io, WorkResult};
-use crate::nodes::direct_messages;
+use crate::io::{Io, NodeAddress, NodeIo, Port, WorkResult};
 use crate::wire::frames::direct::Note;
 use crate::wire::frames::{Answer, Request};
 use crate::wire::heartbeats::Broadcast;
+use crate::wire::limits::MAX_MESSAGE;
+use crate::wire::messages;
+use crate::wire::messages::ListedNode;
 use crate::wire::messages::PeerAddresses;
-use crate::wire::presence::ListedNode;
 
 /// Maximum commands per batch.
 const MAX_COMMANDS: usize = 64;
@@ -95,7 +94,7 @@ impl LocalNode {
         self.listed
     }
 
-    /// Returns whether they have changed.
+    /// Returns whether the seats have changed.
     pub(super) fn set_seats(&mut self, seats: Option<Seats>) -> bool {
         std::mem::replace(&mut self.listed.seats, seats) != seats
     }
@@ -108,17 +107,18 @@ impl LocalNode {
         self.port.outbox.push(event);
     }
 
-    /// Whether it can take more events. Nobody reads those of a leaving node.
+    /// Whether the node can take more events. Nobody reads those of a leaving node.
     pub(super) fn has_room(&self) -> bool {
         self.leaves_by.is_some() || self.port.outbox.has_room()
     }
 
-    /// Cancel-safe.
+    /// Waits for commands, and delivers buffered events meanwhile. Cancel-safe.
     pub(super) async fn next_wakeup(&mut self) -> Wakeup {
         if let Some(deadline) = self.leaves_by {
             tokio::time::sleep_until(deadline).await;
             return Wakeup::Nothing;
         }
+
         let has_room = self.has_room();
         let Commands { queue, stop, shared } = &mut self.commands;
         let outbox = &mut self.port.outbox;
@@ -149,6 +149,7 @@ impl LocalNode {
         let io = &mut port.on(io);
         let mut sources = std::collections::BTreeSet::new();
         let mut others = Vec::new();
+
         for command in batch {
             match command {
                 Command::Broadcast(message) => broadcasts.send(io, room, Broadcast::Full(message)),
@@ -156,10 +157,10 @@ impl LocalNode {
                 Command::SetLink(bytes_per_ms) => outbound.set_link(bytes_per_ms),
                 Command::Send(to, message) => {
                     // A newcomer gets such a greeting, and lacks our last full heartbeat.
-                    if matches!(message, ffp2p_proto::Message::Heartbeat(_)) {
+                    if matches!(message, Message::Heartbeat(_)) {
                         broadcasts.start_over();
                     }
-                    direct_messages::send(io, remotes, to, &message)
+                    send_message(io, remotes, to, &message)
                 }
                 Command::Fetch(blob, from) => {
                     sources.insert(from);
@@ -191,7 +192,10 @@ impl LocalNode {
                 | Command::Report(_) => others.push(command),
             }
         }
-        sources.into_iter().for_each(|from| outbound.request_parts(io, remotes, from));
+
+        for from in sources {
+            outbound.request_parts(io, remotes, from);
+        }
         others
     }
 
@@ -240,11 +244,12 @@ impl LocalNode {
         if self.listed.run.is_none_or(|run| sender.is_stranger_to(run)) {
             return;
         }
+
         let io = &mut self.port.on(io);
         let room = Room { remotes: &self.remotes, peers, now: Instant::now() };
         let key = sender.peer.key();
         match note {
-            Note::Message(bytes) => direct_messages::receive(io, sender.slot.node(key), &bytes),
+            Note::Message(bytes) => receive_message(io, sender.slot.node(key), &bytes),
             Note::Broadcast(bytes) => {
                 let address = NodeAddress { peer: id, slot: sender.slot };
                 self.broadcasts.on_direct(io, room, &address, key, &bytes);
@@ -263,7 +268,7 @@ impl LocalNode {
         self.broadcasts.on_gossip(&mut self.port.on(io), room, message)
     }
 
-    /// For when frames may have been lost with a connection.
+    /// Makes the next broadcasts refer to no earlier one, because frames may have been lost with a connection.
     pub(crate) fn start_over(&mut self) {
         self.broadcasts.start_over();
     }
@@ -276,12 +281,17 @@ impl LocalNode {
         let io = &mut self.port.on(io);
         let now = Instant::now();
         let changes = self.remotes.update(io, peers, admits, now);
-        changes.gone.into_iter().for_each(|node| self.outbound.on_gone(io, node));
+        for node in changes.gone {
+            self.outbound.on_gone(io, node);
+        }
         self.broadcasts.forget_disconnected(&self.remotes);
+
         for member in &changes.new_members {
             self.broadcasts.start_over();
-            let is_new = |peer: &Peer| peer.connected_for(now) < NEW_CONNECTION;
-            if !peers.is_crowd() || peers.get(&member.peer).is_some_and(is_new) {
+            let is_new = peers
+                .get(&member.peer)
+                .is_some_and(|peer| peer.connected_for(now) < NEW_CONNECTION);
+            if !peers.is_crowd() || is_new {
                 self.outbound.ask_for_peers(io, member);
             }
         }
@@ -318,5 +328,50 @@ impl LocalNode {
 
     pub(super) fn has_left(&self) -> bool {
         self.leaves_by.is_some_and(|at| !self.outbound.is_flushing() || Instant::now() >= at)
+    }
+}
+
+/// Sends a message to one member. It may be lost.
+fn send_message(io: &NodeIo<'_>, remotes: &RemoteNodes, to: NodeId, message: &Message) {
+    let Some(address) = remotes.member(to) else {
+        return tracing::debug!(peer = %to, "a message is dropped: not connected");
+    };
+    let bytes = match messages::encode(message, MAX_MESSAGE) {
+        Ok(bytes) => bytes,
+        Err(error) => return tracing::error!(peer = %to, "a message is dropped: {error}"),
+    };
+    let len = bytes.len();
+    if !io.tell(&address, Note::Message(bytes.into())) {
+        return tracing::debug!(peer = %to, "a message is dropped: the peer is behind");
+    }
+    io.counters.add_to(to, len);
+}
+
+/// Emits a member's message, unless it is invalid.
+fn receive_message(io: &mut NodeIo<'_>, from: NodeId, bytes: &[u8]) {
+    match messages::decode(bytes) {
+        Ok(message) => {
+            io.counters.add_from(from, bytes.len());
+            io.emit(Event::Received { from, message });
+        }
+        Err(error) => tracing::debug!(peer = %from, "a message is refused: {error}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::node_id::Slot;
+
+    #[tokio::test]
+    async fn a_message_is_delivered_unless_it_cannot_be_read() {
+        let (mut io, _) = Io::for_tests();
+        let (mut port, mut events) = Port::new(Slot(0));
+        let from = NodeId([1; 32]);
+        for bytes in [b"?".to_vec(), messages::encode(&Message::Goodbye, MAX_MESSAGE).unwrap()] {
+            receive_message(&mut port.on(&mut io), from, &bytes);
+        }
+        assert_eq!(events.try_recv(), Ok(Event::Received { from, message: Message::Goodbye }));
+        assert!(events.try_recv().is_err());
     }
 }

@@ -3,18 +3,19 @@
 //! Rule: decoding rejects oversized input, trailing bytes and overlong lists, so callers need no
 //! further size checks.
 
-use ffp2p_proto::{Message, NodeId};
+use ffp2p_proto::seats::{Offer, Seats};
+use ffp2p_proto::{Hash, Message, NodeId};
 use libp2p::Multiaddr;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
-use crate::wire::about::About;
-use crate::wire::heartbeats::{Audience, Numbered};
-use crate::wire::limits::{
+use super::about::About;
+use super::heartbeats::{Audience, Numbered};
+use super::limits::{
     MAX_ABOUT, MAX_ADDRESS_BYTES, MAX_ADDRESSES, MAX_BROADCAST, MAX_MESSAGE, MAX_NODES,
     MAX_PEERS_LISTED, MAX_PRESENCE, MAX_PRESENCE_RUNS,
 };
-use crate::wire::presence::Presence;
+use super::node_id::Slot;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum WireError {
@@ -94,12 +95,11 @@ pub(crate) struct PeerAddresses {
 type RawPeers = Vec<(NodeId, Vec<Vec<u8>>)>;
 
 pub(crate) fn encode_peers(peers: &[PeerAddresses]) -> Result<Vec<u8>, WireError> {
-    let raw = |peer: &PeerAddresses| {
+    let raw = peers.iter().take(MAX_PEERS_LISTED).map(|peer| {
         let addresses = peer.addresses.iter().take(MAX_ADDRESSES).map(Multiaddr::to_vec);
         (peer.node, addresses.collect())
-    };
-    let raw: RawPeers = peers.iter().take(MAX_PEERS_LISTED).map(raw).collect();
-    to_bytes(&raw, MAX_MESSAGE)
+    });
+    to_bytes(&raw.collect::<RawPeers>(), MAX_MESSAGE)
 }
 
 pub(crate) fn decode_peers(bytes: &[u8]) -> Result<Vec<PeerAddresses>, WireError> {
@@ -107,13 +107,13 @@ pub(crate) fn decode_peers(bytes: &[u8]) -> Result<Vec<PeerAddresses>, WireError
     if raw.len() > MAX_PEERS_LISTED || raw.iter().any(|(_, list)| list.len() > MAX_ADDRESSES) {
         return Err(WireError::Unbounded);
     }
-    let address =
-        |raw: Vec<u8>| (raw.len() <= MAX_ADDRESS_BYTES).then(|| Multiaddr::try_from(raw).ok());
-    let peer = |(node, raw): (NodeId, Vec<Vec<u8>>)| PeerAddresses {
-        node,
-        addresses: raw.into_iter().filter_map(address).flatten().collect(),
-    };
-    Ok(raw.into_iter().map(peer).collect())
+
+    let peers = raw.into_iter().map(|(node, list)| {
+        let short = list.into_iter().filter(|raw| raw.len() <= MAX_ADDRESS_BYTES);
+        let addresses = short.filter_map(|raw| Multiaddr::try_from(raw).ok()).collect();
+        PeerAddresses { node, addresses }
+    });
+    Ok(peers.collect())
 }
 
 pub(crate) fn encode_presence(presence: &Presence) -> Result<Vec<u8>, WireError> {
@@ -135,6 +135,31 @@ pub(crate) fn encode_about(about: &About) -> Result<Vec<u8>, WireError> {
 pub(crate) fn decode_about(bytes: &[u8]) -> Result<About, WireError> {
     let about: About = from_bytes(bytes)?;
     if about.is_printable() { Ok(about) } else { Err(WireError::Unprintable) }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ListedNode {
+    pub(crate) slot: Slot,
+    /// `None` while it looks for a run.
+    pub(crate) run: Option<Hash>,
+    /// Whether it only looks or fetches.
+    pub(crate) visits: bool,
+    /// The seats of its run. Only helpers outside that run are told.
+    pub(crate) seats: Option<Seats>,
+}
+
+/// What an endpoint tells a peer about its nodes, whenever that changes.
+///
+/// Rule: a node comes together with the requests for its run. So a peer knows the allow list before it can fetch anything.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Presence {
+    /// Grows with each presence, so that one that was overtaken is ignored.
+    pub(crate) number: u64,
+    pub(crate) nodes: Vec<ListedNode>,
+    /// `None` unless the endpoint helps with any run.
+    pub(crate) offer: Option<Offer>,
+    /// Signed requests, by run.
+    pub(crate) records: Vec<(Hash, Vec<u8>)>,
 }
 
 #[cfg(test)]

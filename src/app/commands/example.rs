@@ -1,4 +1,6 @@
 //! `ffp2p example`: writes pictures with which to try the commands for photos.
+//!
+//! Each is a drawing of a blood smear. Its class is the number of lobes in the nucleus of its white cell.
 
 use std::{f32::consts::TAU, fs, io, path::Path};
 
@@ -13,7 +15,7 @@ use crate::{
     text::shown_path,
 };
 
-/// The pictures of each class. With these, a validation set can choose between two models.
+/// The pictures of each class, by split. They are enough for a validation set to choose between two models.
 const SPLITS: [(&str, usize); 2] = [("train", 150), ("test", 50)];
 
 /// Holds the pictures until all are drawn. The next command completes what a killed one has left there.
@@ -28,6 +30,7 @@ pub(super) fn run(ExampleArgs { folder }: &ExampleArgs) -> Result<(), CommandErr
         return Err(refused("it is not empty".to_owned()));
     }
     write(folder).map_err(|error| refused(error.to_string()))?;
+
     let pictures: usize = SPLITS.iter().map(|(_, each)| each * CLASSES.len()).sum();
     field(
         "saved",
@@ -51,13 +54,12 @@ fn write(folder: &Path) -> io::Result<()> {
             }
         }
     }
+
     for (split, _) in SPLITS {
         atomic_file::rename(unfinished.join(split), folder.join(split))?;
     }
     fs::remove_dir(unfinished)
 }
-
-// FOLDED: Drawings of a blood smear. The class is the number of lobes in the nucleus of its white cell.
 
 const SIDE: usize = 80;
 const CLASSES: [(&str, usize); 4] =
@@ -75,7 +77,7 @@ const PLATELETS: usize = 3;
 const STAIN: f32 = 10.0;
 const NOISE: f32 = 6.0;
 
-/// Lengths are shares of the side.
+/// A round part of a cell. Lengths are shares of the picture's side.
 struct Disc {
     centre: [f32; 2],
     radius: f32,
@@ -114,8 +116,10 @@ fn smear(lobes: usize, random: &mut Stream) -> Vec<Disc> {
             discs.push(Disc::new([random.unit(), random.unit()], radius, colour, random));
         }
     }
+
     let [x, y] = [random.unit(), random.unit()].map(|share| 0.25 + 0.5 * share);
     discs.push(Disc::new([x, y], 0.25, WHITE_CELL, random));
+
     let turn = random.unit();
     // All nuclei have about the same area.
     let radius = 0.02 + 0.11 / (lobes as f32).sqrt();
@@ -131,7 +135,10 @@ fn smear(lobes: usize, random: &mut Stream) -> Vec<Disc> {
 /// The red, green and blue planes of one picture.
 fn draw(lobes: usize, random: &mut Stream) -> Vec<u8> {
     let mut pixels = vec![PLASMA; SIDE * SIDE];
-    smear(lobes, random).iter().for_each(|disc| disc.paint(&mut pixels));
+    for disc in smear(lobes, random) {
+        disc.paint(&mut pixels);
+    }
+
     let planes = (0..3).flat_map(|channel| pixels.iter().map(move |pixel| pixel[channel]));
     planes.map(|value| (value + NOISE * random.normal()) as u8).collect()
 }

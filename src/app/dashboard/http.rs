@@ -20,17 +20,17 @@ use tokio::{
 
 use crate::node::Control;
 
-/// Once it is dropped, it takes no new requests. Nobody waits for the answers in progress.
+/// A running server. Once it is dropped, it takes no new requests. Nobody waits for the answers in progress.
 #[derive(Debug)]
 pub(super) struct Server {
     pub(super) address: SocketAddr,
     stop: oneshot::Sender<()>,
-    /// Disconnected when it has ended.
+    /// Disconnected when the server has ended.
     ended: Receiver<()>,
 }
 
 impl Server {
-    /// `limit` may wrap the listener in one that bounds the connections.
+    /// Starts serving. `limit` may wrap the listener in one that bounds the connections.
     pub(super) fn start<L: Listener<Addr = SocketAddr>>(
         runtime: Runtime,
         listener: TcpListener,
@@ -44,6 +44,7 @@ impl Server {
             // A listener of our own tells handlers the address only if it is tapped.
             limit(tokio::net::TcpListener::from_std(listener)?).tap_io(|_| {})
         };
+
         let (stop, stopped) = oneshot::channel();
         let (end, ended) = sync_channel(0);
         let service = routes.into_make_service_with_connect_info::<SocketAddr>();
@@ -57,7 +58,7 @@ impl Server {
         Ok(Self { address, stop, ended })
     }
 
-    /// Stops, and waits this long for the answers in progress.
+    /// Stops, and waits up to `patience` for the answers in progress.
     pub(super) fn finish(self, patience: Duration) {
         drop(self.stop);
         let _ = self.ended.recv_timeout(patience);

@@ -53,12 +53,12 @@ impl Logged {
     /// # Errors
     /// If the file cannot be written.
     pub fn to_file(sink: Box<dyn EventSink>, path: &Path) -> Result<Self, DashboardError> {
-        let failed = |source| DashboardError::Log { path: path.to_owned(), source };
-        let file = Some(new_log(path).map_err(failed)?);
-        Ok(Self::unbounded(sink, file))
+        let file = new_log(path)
+            .map_err(|source| DashboardError::Log { path: path.to_owned(), source })?;
+        Ok(Self::unbounded(sink, Some(file)))
     }
 
-    /// Only logs, after the events that `path` has already.
+    /// Appends to the log at `path`, and forwards nothing.
     pub(crate) fn appending(path: &Path) -> Result<Self, DashboardError> {
         let failed = |source| DashboardError::Log { path: path.to_owned(), source };
         let mut file = open_private_file(path).map_err(failed)?;
@@ -84,6 +84,29 @@ impl Logged {
     pub fn kept(sink: Box<dyn EventSink>, runs: StateDir) -> Self {
         Self { runs: Some(runs), bytes_left: MAX_KEPT_BYTES, ..Self::unbounded(sink, None) }
     }
+
+    fn record(&mut self, event: &Event) {
+        if let Event::Ready { run, .. } = event
+            && let Some(kept) =
+                self.runs.take().and_then(|runs| open_for_append(&runs.log(run)).ok())
+        {
+            self.file = Some(kept.file);
+            self._lock = Some(kept.lock);
+            self.before = kept.end;
+            self.bytes_left = self.bytes_left.saturating_sub(kept.len);
+        }
+
+        // Leaves space for the end of a long run.
+        let is_left_out = self.bytes_left < MAX_KEPT_BYTES / 2 && is_transient(event);
+        if !is_left_out && let Some(file) = &mut self.file {
+            let at = u128::from(self.before) + self.began.elapsed().as_millis();
+            let line = timed(event, at, self.name.as_deref()) + "\n";
+            let len = line.len() as u64;
+            if len <= self.bytes_left && file.write_all(line.as_bytes()).is_ok() {
+                self.bytes_left -= len;
+            }
+        }
+    }
 }
 
 impl EventSink for Logged {
@@ -103,30 +126,6 @@ impl EventSink for Logged {
     }
 }
 
-impl Logged {
-    fn record(&mut self, event: &Event) {
-        if let Event::Ready { run, .. } = event
-            && let Some(kept) =
-                self.runs.take().and_then(|runs| open_for_append(&runs.log(run)).ok())
-        {
-            self.file = Some(kept.file);
-            self._lock = Some(kept.lock);
-            self.before = kept.end;
-            self.bytes_left = self.bytes_left.saturating_sub(kept.len);
-        }
-        // Leaves space for the end of a long run.
-        let is_left_out = self.bytes_left < MAX_KEPT_BYTES / 2 && is_transient(event);
-        if let Some(file) = self.file.as_mut().filter(|_| !is_left_out) {
-            let at = u128::from(self.before) + self.began.elapsed().as_millis();
-            let line = timed(event, at, self.name.as_deref()) + "\n";
-            let len = line.len() as u64;
-            if len <= self.bytes_left && file.write_all(line.as_bytes()).is_ok() {
-                self.bytes_left -= len;
-            }
-        }
-    }
-}
-
 /// The event as a line of JSON that begins with its time; `ready` also gets the name of the run.
 pub(super) fn timed(event: &Event, at: u128, name: Option<&str>) -> String {
     let json = if let Event::Note { message } = event {
@@ -134,8 +133,10 @@ pub(super) fn timed(event: &Event, at: u128, name: Option<&str>) -> String {
     } else {
         event.to_json()
     };
-    let name = name.filter(|_| matches!(event, Event::Ready { .. }));
-    let name = name.map_or_else(String::new, |name| format!(",\"run_name\":{}", json!(name)));
+    let name = match (event, name) {
+        (Event::Ready { .. }, Some(name)) => format!(",\"run_name\":{}", json!(name)),
+        _ => String::new(),
+    };
     let fields = json.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).unwrap_or_default();
     format!("{{\"at\":{at},{fields}{name}}}")
 }
@@ -173,8 +174,8 @@ struct OpenLog {
     end: u64,
 }
 
-/// Fails if the run has no folder or another process holds the log. One writer is enough: each node reports the whole
-/// run.
+/// Opens a run's log. Fails if the run has no folder or another process holds the log. One writer is enough: each node
+/// reports the whole run.
 fn open_for_append(path: &Path) -> io::Result<OpenLog> {
     check_own_folder(path.parent().unwrap_or(path))?;
     let mut file = open_private_file(path)?;
@@ -185,10 +186,12 @@ fn open_for_append(path: &Path) -> io::Result<OpenLog> {
         file.try_clone()?
     };
     let lock = LockedFile::try_lock(lock)?;
+
     let len = file.metadata()?.len();
     let mut end = 0;
     file.seek(SeekFrom::Start(len.saturating_sub(TAIL_BYTES)))?;
     read_from(BufReader::new(&file), |_, at, _| end = end.max(at))?;
+
     file.seek(SeekFrom::End(0))?;
     if len > 0 {
         // The last line may have been cut off.

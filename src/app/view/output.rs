@@ -1,8 +1,8 @@
-//! Writes to standard output.
+//! Writes results to standard output, and errors and remarks to standard error.
 //!
 //! Rule: text from a file or a peer reaches a terminal only through [`escaped`]. A closed pipe is not an error.
 
-use std::{borrow::Cow, io::Write};
+use std::{borrow::Cow, env, io::Write};
 
 use console::Term;
 
@@ -18,18 +18,18 @@ pub(crate) fn is_terminal() -> bool {
 }
 
 pub(super) fn is_capable(stream: &Term) -> bool {
-    let variable = |name| std::env::var(name).unwrap_or_default();
-    let has_escapes = match variable("TERM").as_str() {
+    let has_escapes = match env::var("TERM").unwrap_or_default().as_str() {
         "dumb" => false,
         // On Windows this call also turns escape sequences on.
         _ if cfg!(windows) => stream.features().colors_supported(),
         name => !name.is_empty(),
     };
-    let is_large = |(rows, columns)| rows >= MIN_ROWS && columns >= MIN_COLUMNS;
     stream.is_term()
         && has_escapes
-        && stream.size_checked().is_some_and(is_large)
-        && matches!(variable("CI").as_str(), "" | "0" | "false")
+        && stream
+            .size_checked()
+            .is_some_and(|(rows, columns)| rows >= MIN_ROWS && columns >= MIN_COLUMNS)
+        && matches!(env::var("CI").unwrap_or_default().as_str(), "" | "0" | "false")
 }
 
 /// Prints a line on standard output.
@@ -68,16 +68,15 @@ pub(super) fn escaped(text: &str) -> Cow<'_, str> {
     Cow::Owned(safe)
 }
 
-// FOLDED: Errors and remarks on standard error: labelled in a terminal, and after the program's name otherwise.
-
 const PREFIX: &str = "ffp2p: ";
 const REMARK_PREFIX: &str = "note: ";
 
-/// Writes `lines` to a terminal, and `plain` to anything else.
-fn write(mut to: impl Write, plain: &str, lines: &[StatusLine]) {
-    let text = match is_capable(&Term::stderr()) {
-        true => lines.iter().map(StatusLine::render_for_stderr).collect(),
-        false => format!("{PREFIX}{}\n", escaped(plain)),
+/// Writes `lines` if standard error is a terminal, and otherwise `plain` after the program's name.
+fn write_labelled(mut to: impl Write, plain: &str, lines: &[StatusLine]) {
+    let text = if is_capable(&Term::stderr()) {
+        lines.iter().map(StatusLine::render_for_stderr).collect()
+    } else {
+        format!("{PREFIX}{}\n", escaped(plain))
     };
     // Standard error may be closed.
     let _ = to.write_all(text.as_bytes());
@@ -85,7 +84,7 @@ fn write(mut to: impl Write, plain: &str, lines: &[StatusLine]) {
 
 /// Prints an error or a warning on standard error.
 pub fn complain(text: &str) {
-    write(std::io::stderr(), text, &[StatusLine::warning("Warning", text)]);
+    write_labelled(std::io::stderr(), text, &[StatusLine::warning("Warning", text)]);
 }
 
 /// Says why the command ends.
@@ -94,12 +93,12 @@ pub(crate) fn report(plain: &str, lines: &[StatusLine]) {
     if is_capable(&Term::stderr()) {
         let _ = Term::stderr().clear_line();
     }
-    write(std::io::stderr(), plain, lines);
+    write_labelled(std::io::stderr(), plain, lines);
 }
 
 /// Prints something that is no error, above the board if there is one.
 pub(crate) fn remark(text: &str) {
-    write(Log, &format!("{REMARK_PREFIX}{text}"), &[StatusLine::note(text)]);
+    write_labelled(Log, &format!("{REMARK_PREFIX}{text}"), &[StatusLine::note(text)]);
 }
 
 /// Whether another `ffp2p` wrote this line with [`complain`] or [`remark`].

@@ -1,4 +1,6 @@
 //! The thread that prints events: sentences above the board, or plain lines with a summary every few seconds.
+//!
+//! Rule: never query the cursor. Reading the answer swallows typed input and stops a background job.
 
 use std::{
     mem::take,
@@ -61,12 +63,14 @@ pub(super) fn run(style: Style, queue: &Receiver) {
     let started = Instant::now();
     let mut next_draw = started;
     let mut is_open = true;
+
     while is_open {
         let waiting = Instant::now();
         let item = queue.receive(TICK);
         if waiting.elapsed() > SUSPENDED {
             terminal.detach();
         }
+
         let now = started.elapsed().as_secs_f64();
         match item {
             Ok(Item::Event(event)) => {
@@ -85,6 +89,7 @@ pub(super) fn run(style: Style, queue: &Receiver) {
         if let lost @ 1.. = queue.take_lost() {
             printer.push(&format!("{lost} lines were left out, because the terminal was too slow"));
         }
+
         if !has_board {
             print(&printer.take_lines(now));
         } else if Instant::now() >= next_draw || !is_open {
@@ -101,7 +106,7 @@ pub(super) fn run(style: Style, queue: &Receiver) {
 #[derive(Debug, Default)]
 struct Printer {
     has_board: bool,
-    /// If it is set, it chooses the lines.
+    /// Chooses the lines in the brief style; `None` in the others.
     brief: Option<Brief>,
     board: Board,
     compact: Compact,
@@ -120,11 +125,15 @@ impl Printer {
         self.board.apply(event, now);
         if let Some(brief) = &mut self.brief {
             self.compact.apply(event);
-            return self
-                .pending
-                .extend(brief.apply(event).iter().map(|line| line.render(columns())));
+            for line in brief.apply(event) {
+                self.pending += &line.render(columns());
+            }
+            return;
         }
-        self.epochs.apply(event, now).iter().for_each(|line| self.push(line));
+
+        if let Some(line) = self.epochs.apply(event, now) {
+            self.push(&line);
+        }
         match event {
             Event::Eval { .. } | Event::Metrics { .. } => return,
             Event::ChapterOwner { from: None, .. } if self.has_board => return,
@@ -134,10 +143,12 @@ impl Printer {
             Event::Done { .. } => self.push_summary(now),
             _ => {}
         }
-        sentence(event).iter().for_each(|line| self.push(line));
+        if let Some(line) = sentence(event) {
+            self.push(&line);
+        }
     }
 
-    /// `done` has the time of the run, and the user has also waited for its preparation.
+    /// Makes the time in `done` include the preparation, for which the user has also waited.
     fn since_enter(&mut self, mut event: Event, now: f64) -> Event {
         if let Event::Done { seconds, .. } = &mut event {
             *seconds = seconds.max(now - self.began);
@@ -180,8 +191,10 @@ impl Printer {
     }
 
     fn push_summary(&mut self, now: f64) {
-        let is_needed = |summary: &String| !self.has_board && *summary != self.last_summary;
-        if let Some(summary) = self.board.summary(now).filter(is_needed) {
+        if !self.has_board
+            && let Some(summary) = self.board.summary(now)
+            && summary != self.last_summary
+        {
             self.push(&summary);
             self.last_summary = summary;
         }
@@ -196,7 +209,9 @@ impl Printer {
     }
 
     fn finish(&mut self, now: f64) {
-        self.epochs.finish().iter().for_each(|line| self.push(line));
+        if let Some(line) = self.epochs.finish() {
+            self.push(&line);
+        }
         self.next_summary = Some(now);
         self.board.end_job();
         self.is_finished = true;
@@ -206,35 +221,33 @@ impl Printer {
     }
 }
 
-// FOLDED: Draws the board with `indicatif`, below the lines that scroll.
-// FOLDED: Rule: never query the cursor. Reading the answer swallows typed input and stops a background job.
-
 /// Rows that the board's text leaves free: the latest scrolling line and the cursor.
 const RESERVED_ROWS: usize = 2;
 
-/// The part of the terminal that is redrawn.
+/// The part of the terminal that is redrawn: the board, which `indicatif` draws below the lines that scroll.
 #[derive(Debug, Default)]
-pub(super) struct Terminal {
+struct Terminal {
     /// The board on the screen, with its text as the message.
     bar: Option<ProgressBar>,
-    /// The width that it was drawn for.
+    /// The width that the board was drawn for.
     columns: usize,
 }
 
 impl Terminal {
     /// Prints `scrolling`, and below it the lines that `board` gives for so many columns and rows.
-    pub(super) fn draw(
-        &mut self,
-        scrolling: &str,
-        board: impl FnOnce(usize, usize) -> Vec<String>,
-    ) {
+    fn draw(&mut self, scrolling: &str, board: impl FnOnce(usize, usize) -> Vec<String>) {
         let (rows, columns) = Term::stdout().size();
         self.resize(columns.into());
         let rows = usize::from(rows).saturating_sub(RESERVED_ROWS);
-        let fit = |line: &String| format!("{}\n", truncate_str(line, self.columns, ""));
-        let text: String = board(self.columns, rows).iter().map(fit).collect();
+        let text: String = board(self.columns, rows)
+            .iter()
+            .map(|line| format!("{}\n", truncate_str(line, self.columns, "")))
+            .collect();
+
         // `ProgressBar::println` pads lines instead of ending them, which garbles copied or reflowed text.
-        if let Some(bar) = self.bar.take_if(|_| !scrolling.is_empty() || text.is_empty()) {
+        if (!scrolling.is_empty() || text.is_empty())
+            && let Some(bar) = self.bar.take()
+        {
             bar.finish_and_clear();
         }
         print(scrolling);
@@ -246,7 +259,7 @@ impl Terminal {
     }
 
     /// Leaves the board on the screen. The next one is drawn below it.
-    pub(super) fn detach(&mut self) {
+    fn detach(&mut self) {
         if let Some(bar) = self.bar.take() {
             bar.set_draw_target(ProgressDrawTarget::hidden());
         }
@@ -256,7 +269,9 @@ impl Terminal {
     /// wrong rows.
     fn resize(&mut self, columns: usize) {
         let before = std::mem::replace(&mut self.columns, columns);
-        if let Some(bar) = self.bar.as_ref().filter(|_| before != columns) {
+        if before != columns
+            && let Some(bar) = &self.bar
+        {
             let cells = bar.message().lines().count() * before;
             print("\r\x1b[J");
             let _ = Term::stdout().clear_last_lines(cells / columns.max(1));
@@ -273,16 +288,15 @@ fn new_bar() -> ProgressBar {
     ProgressBar::with_draw_target(Some(100), target).with_style(style)
 }
 
-// FOLDED: Thins out the epoch lines of long runs. The last epoch is always printed.
-
 /// Every epoch up to this one gets a line; later only round ones do: 30, 40, ... 100, 200, ...
-const ALL_UNTIL: u64 = 20;
+const ALL_EPOCHS_UNTIL: u64 = 20;
 
 /// After this many seconds without a line, any epoch gets one.
-const QUIET: f64 = 30.0;
+const MAX_EPOCH_SILENCE: f64 = 30.0;
 
+/// Thins out the epoch lines of long runs. The last epoch is always printed.
 #[derive(Debug, Default)]
-pub(super) struct Epochs {
+struct Epochs {
     latest: u64,
     /// The line of the latest epoch, if it was left out.
     held: Option<String>,
@@ -292,40 +306,46 @@ pub(super) struct Epochs {
 
 impl Epochs {
     /// The text about epochs to print for an event at `now` seconds.
-    pub(super) fn apply(&mut self, event: &Event, now: f64) -> Option<String> {
+    fn apply(&mut self, event: &Event, now: f64) -> Option<String> {
         if matches!(event, Event::Saved { .. } | Event::Done { .. } | Event::Stopped(_)) {
             return self.finish();
         }
         let EpochScore { epoch, .. } = EpochScore::of_event(event)?;
         let line = sentence(event)?;
-        let is_round = epoch <= ALL_UNTIL || epoch.is_multiple_of(10u64.pow(epoch.ilog10()));
+
+        let is_round = epoch <= ALL_EPOCHS_UNTIL || epoch.is_multiple_of(10u64.pow(epoch.ilog10()));
         // Machines score at the same time, so epochs may come out of order.
         let is_latest = epoch >= self.latest;
-        let is_due = self.is_over || self.printed_at.is_none_or(|at| now - at >= QUIET);
+        let is_due = self.is_over || self.printed_at.is_none_or(|at| now - at >= MAX_EPOCH_SILENCE);
         let is_printed = is_round || (is_latest && is_due);
         if is_latest {
             self.latest = epoch;
             self.held = (!is_printed).then(|| line.clone());
         }
-        is_printed.then(|| match (self.printed_at.replace(now), event) {
+        if !is_printed {
+            return None;
+        }
+
+        Some(match (self.printed_at.replace(now), event) {
             (None, Event::Eval { goodness_accuracy, .. }) => {
-                format!("{}\n{line}", legend(goodness_accuracy.is_some()))
+                format!("{}\n{line}", epoch_legend(goodness_accuracy.is_some()))
             }
             _ => line,
         })
     }
 
     /// The line of the last epoch, unless it was printed.
-    pub(super) fn finish(&mut self) -> Option<String> {
+    fn finish(&mut self) -> Option<String> {
         self.is_over = true;
         self.held.take()
     }
 }
 
-fn legend(has_goodness: bool) -> String {
-    let second = match has_goodness {
-        true => r#""goodness" that of trying each label in turn"#,
-        false => r#""last layer" that of its last layer alone"#,
+fn epoch_legend(has_goodness: bool) -> String {
+    let second = if has_goodness {
+        r#""goodness" that of trying each label in turn"#
+    } else {
+        r#""last layer" that of its last layer alone"#
     };
     format!(r#"after each pass over the data, "softmax" is the model's accuracy, {second}"#)
 }
@@ -425,6 +445,6 @@ pub(super) mod tests {
         assert_eq!(lines[29..], ["epoch 203: softmax 85.00 % of 20 test samples"]);
         assert_eq!(lines.concat().matches("accuracy").count(), 1);
         assert_eq!(printed(200, 0.1).len(), 29);
-        assert_eq!(printed(50, QUIET).len(), 50);
+        assert_eq!(printed(50, MAX_EPOCH_SILENCE).len(), 50);
     }
 }

@@ -29,14 +29,14 @@ pub(super) enum Estimate {
     Complete,
 }
 
-/// An advance is an observation with new steps.
+/// Averages a run's speed over its advances. An advance is an observation with new steps.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SpeedEstimator {
     /// Steps done, per shard.
     shards: Vec<u64>,
     /// The time of the last advance, or of the first observation.
     at: f64,
-    /// This and the next two fields are decaying sums.
+    /// Decaying sums over the advances: of their steps, their seconds and their number.
     steps: f64,
     seconds: f64,
     advances: f64,
@@ -52,13 +52,17 @@ impl SpeedEstimator {
             *self = Self { shards: shards.to_vec(), at: now, ..Self::default() };
             return;
         }
-        let is_counted = |before: u64| alone || before > 0;
-        let gain = |(&before, &done): (&u64, &u64)| {
-            if is_counted(before) { done.saturating_sub(before) } else { 0 }
-        };
-        let gained: u64 = self.shards.iter().zip(shards).map(gain).sum();
-        let is_new = self.shards.iter().zip(shards).any(|(&before, &done)| before == 0 && done > 0);
+
+        let mut gained = 0;
+        let mut is_new = false;
+        for (&before, &done) in self.shards.iter().zip(shards) {
+            if alone || before > 0 {
+                gained += done.saturating_sub(before);
+            }
+            is_new |= before == 0 && done > 0;
+        }
         self.shards.copy_from_slice(shards);
+
         if gained > 0 {
             let taken = (now - self.at).clamp(1e-3, self.stall_limit());
             let kept = (-(taken / WINDOW).min(MAX_DECAY)).exp();

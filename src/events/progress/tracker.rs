@@ -1,4 +1,4 @@
-//! The sink that follows a job through its stages and its run, and keeps its gauge.
+//! The sink that follows a job through its stages and its run, keeps its gauge, and says when the job is late.
 
 use std::{
     mem::replace,
@@ -34,7 +34,7 @@ enum Phase {
     Ended,
 }
 
-/// It has to come before all other sinks, because they do not pass forecasts on.
+/// The sink that tracks a job. It has to come before all other sinks, because they do not pass forecasts on.
 pub(crate) struct Tracker<'a> {
     pub(super) options: Options,
     pub(super) estimator: Estimator,
@@ -43,7 +43,7 @@ pub(crate) struct Tracker<'a> {
     reported: JobState,
     began: Instant,
     phase: Phase,
-    /// Those of the run.
+    /// The steps of the run.
     steps: u64,
 }
 
@@ -64,16 +64,18 @@ impl<'a> Tracker<'a> {
     pub(super) fn tick(&mut self) {
         let estimate = self.estimate();
         self.report();
+
+        let Some(progress) = estimate else { return };
         let elapsed = self.began.elapsed();
         // A download has its own notes, and nothing may be drawn over its question.
-        let is_shown = |progress: &StageProgress| {
-            progress.stage != Stage::Download && elapsed >= self.options.silent_for
-        };
-        let Some(progress) = estimate.filter(is_shown) else { return };
+        if progress.stage == Stage::Download || elapsed < self.options.silent_for {
+            return;
+        }
         self.sink.on_event(&Event::Stage(progress));
+
         // Earlier estimates know nothing of helpers.
         let is_settled = progress.stage > Stage::Features
-            || progress.stage == Stage::Features && 2 * progress.done >= progress.of;
+            || (progress.stage == Stage::Features && 2 * progress.done >= progress.of);
         if let (Some(deadline), Some(left)) = (&mut self.options.deadline, progress.seconds_left)
             && is_settled
             && let Some(message) = deadline.check(elapsed.as_secs_f64(), left)
@@ -82,19 +84,23 @@ impl<'a> Tracker<'a> {
         }
     }
 
-    /// Before the run, the estimate also moves the gauge.
+    /// Estimates the job's progress. Before the run, this also moves the gauge.
     fn estimate(&mut self) -> Option<StageProgress> {
         let progress = self.estimator.estimate(self.began.elapsed().as_secs_f64())?;
         let awaits_run = progress.stage.is_run() && progress.done == 0;
         if self.phase == Phase::Preparing && !awaits_run {
             self.gauge.set_stage(Some(progress.stage));
-            if let Some(fraction) = progress.fraction.filter(|_| !self.options.is_prepared) {
+            if !self.options.is_prepared
+                && let Some(fraction) = progress.fraction
+            {
                 self.gauge.set_prepared(Prepared::from_fraction(fraction));
             }
         }
         Some(progress)
     }
 
+    /// Sends a `job` event if the gauge has changed.
+    ///
     /// A name alone is no news: scripts expect a short job to begin with `ready`, and any job to end with `done`.
     fn report(&mut self) {
         let state = self.gauge.state();
@@ -114,6 +120,7 @@ impl<'a> Tracker<'a> {
         let is_first = replace(&mut self.phase, Phase::Training) != Phase::Training;
         self.gauge.on_steps(percent_of_steps(shards.iter().copied(), self.steps));
         self.report();
+
         // A run that was only joined or resumed has no stages to estimate.
         let Some(stage) = self.estimator.stage().filter(|stage| stage.is_run()) else { return };
         let done = shards.iter().copied().fold(0, u64::saturating_add);
@@ -184,14 +191,13 @@ impl EventSink for Tracker<'_> {
     }
 }
 
-// FOLDED: Notices when a job will miss its `--time`. All times are seconds since its start.
-
 /// A delay counts once it exceeds this share of the time, and has lasted for [`PATIENCE`] of it.
-const TOLERANCE: f64 = 0.15;
+const DELAY_TOLERANCE: f64 = 0.15;
 const PATIENCE: f64 = 0.05;
 const MIN_PATIENCE: f64 = 5.0;
 const MAX_PATIENCE: f64 = 120.0;
 
+/// Notices when a job will miss its `--time`. All times are seconds since its start.
 #[derive(Debug)]
 pub(super) struct Deadline {
     asked: f64,
@@ -208,7 +214,7 @@ impl Deadline {
     /// The note that is due, given the time that is `left`.
     pub(super) fn check(&mut self, now: f64, left: f64) -> Option<String> {
         let end = now + left;
-        let is_late = end > (1.0 + TOLERANCE) * self.promised;
+        let is_late = end > (1.0 + DELAY_TOLERANCE) * self.promised;
         self.late_since = is_late.then(|| self.late_since.unwrap_or(now));
         self.late_since.take_if(|since| {
             now - *since >= (PATIENCE * self.asked).clamp(MIN_PATIENCE, MAX_PATIENCE)

@@ -16,11 +16,12 @@
 //! - `change` merges the branches of a chapter.
 //! - `encoding` converts activations to bytes and back.
 //! - `numerics` has sums, memory and threads; `machine` measures a processor.
+//! - `compat` has what only programs for earlier versions use.
 //!
 //! A network that learns to tell two kinds of images apart:
 //!
 //! ```
-//! use ffp2p_ff::{FirstInput, Inline, Key, Network, NetworkSpec, Purpose, negative_labels};
+//! use ffp2p_ff::{Batch, Inline, Key, Label, LayerInput, Network, NetworkSpec, Purpose, negative_labels};
 //! use ndarray::Array2;
 //!
 //! let spec = NetworkSpec { batch_size: 50, steps: 40, ..NetworkSpec::hinton(vec![16, 24], 2) };
@@ -36,10 +37,11 @@
 //!
 //! let mut network = Network::init(spec.clone());
 //! let samples: Vec<u32> = (0..50).collect();
+//! let classes: Vec<Label> = labels.iter().copied().map(Label::from).collect();
 //! for epoch in 0..spec.steps {
 //!     let wrong = negative_labels(&spec, epoch, &samples, &labels, None);
-//!     let batch = FirstInput::new(&spec, images.clone(), labels.clone(), wrong);
-//!     network.train_step(&batch, &Inline);
+//!     let batch = Batch::new(&spec, images.clone(), classes.clone(), wrong);
+//!     network.learn(&LayerInput::from_batch(&batch), &Inline);
 //! }
 //! let score = network.evaluate(&images, &labels, &Inline);
 //! assert!(score.softmax_correct > 45, "{score:?}");
@@ -47,9 +49,8 @@
 //! ```
 
 mod backbone;
-mod byte_labels;
 mod change;
-mod deprecated;
+mod compat;
 mod encoding;
 mod layer;
 mod limits;
@@ -75,10 +76,10 @@ pub use backbone::{
     TextDescription, TextFamily, TextNetwork, Tuning,
 };
 pub use backbone::{FoldedConvolution, ResNet, ResidualBlock};
-pub use byte_labels::{Below, FirstInput};
 pub use change::{Change, Mean, RowFormat, RowKind};
+pub use compat::{Below, FirstInput};
 #[expect(deprecated, reason = "the old names stay public")]
-pub use deprecated::{Frame, Products};
+pub use compat::{Frame, Products};
 pub use encoding::{DecodeError, decode, decode_all, encode, encoded_len, round};
 pub use ffp2p_kernels::Kernel;
 pub use layer::Layer;

@@ -42,23 +42,26 @@ pub(crate) fn lines(results: &Results, names: &[String]) -> Vec<String> {
     let left = known.len().saturating_sub(MAX_LINES);
     let shown = known.iter().take(MAX_LINES);
     let width = shown.clone().map(|(class, _)| names[*class].chars().count()).max().unwrap_or(0);
-    let line = |&(class, share): &(usize, f64)| {
+    let mut all = Vec::new();
+    for &(class, share) in shown {
         let taken = commonest_mistake(results, class).map_or_else(String::new, |pair| {
             let share = 100.0 * f64::from(pair.count) / f64::from(results.tested(class));
             format!(", {share:.1} % taken for {}", names[usize::from(pair.taken_for)])
         });
-        let percent = |share: Option<f64>| {
+        let [precision, f1] = [results.precision(class), results.f1(class)].map(|share| {
             share.map_or("    - ".to_owned(), |share| format!("{:5.1} ", 100.0 * share))
-        };
-        let [precision, f1] = [results.precision(class), results.f1(class)].map(percent);
-        format!(
+        });
+        all.push(format!(
             "{:width$}  {:5.1} % recall, {precision}% precision, {f1}% F1{taken}",
             names[class],
             100.0 * share
-        )
-    };
-    let rest = (left > 0).then(|| format!("and {left} classes that are recognised better"));
-    let mut all: Vec<String> = shown.map(line).chain(rest).collect();
+        ));
+    }
+
+    if left > 0 {
+        all.push(format!("and {left} classes that are recognised better"));
+    }
+
     let pairs = results.most_confused(LISTED_PAIRS);
     if results.has_many_classes() && !pairs.is_empty() {
         all.push("most confused:".to_owned());
@@ -85,6 +88,7 @@ pub(crate) fn csv(results: &Results, names: &[String]) -> Vec<u8> {
         }
         return table.finish();
     };
+
     let names = names.iter().map(|name| Spreadsheet::text(name));
     table.row(["class".into()].into_iter().chain(names.clone()));
     for (name, row) in names.zip(matrix) {
@@ -105,6 +109,7 @@ pub(crate) fn svg(results: &Results, names: &[String]) -> String {
             .map(usize::from)
             .collect()
     };
+
     let names: Vec<String> = classes.iter().map(|class| escaped(&names[*class])).collect();
     let longest = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
     let left = LETTER * longest.min(MAX_LETTERS) + 24;
@@ -128,6 +133,7 @@ pub(crate) fn svg(results: &Results, names: &[String]) -> String {
             left - 8
         );
     }
+
     for (row, &class) in classes.iter().enumerate() {
         let all = results.tested(class);
         for (column, &answer) in classes.iter().enumerate() {
@@ -137,6 +143,7 @@ pub(crate) fn svg(results: &Results, names: &[String]) -> String {
             let x = left + CELL * column;
             let y = left + CELL * row;
             let ink = if share > 0.5 { "white" } else { "black" };
+
             // The square root keeps rare mistakes visible.
             let strength = if row == column { share } else { share.sqrt() };
             let _ = write!(
@@ -144,6 +151,7 @@ pub(crate) fn svg(results: &Results, names: &[String]) -> String {
                 "<rect x='{x}' y='{y}' width='{CELL}' height='{CELL}' fill='{colour}' fill-opacity='{strength:.3}' \
                  stroke='#ddd'/>"
             );
+
             if count > 0 {
                 let x = x + CELL / 2;
                 let y = y + CELL / 2 + 5;

@@ -7,13 +7,13 @@ use std::fmt;
 use ndarray::{Array2, Axis, Slice};
 
 use super::{
-    choice::{MANY_HELD_OUT, tuned_wins},
-    quick_file::{quick_trial, recorded_for_validation},
+    quick_file::{QuickTrial, quick_trial, recorded_for_validation},
     validated,
     weight::{Evidence, tuned_percent},
 };
 use crate::{
     data::{Label, counted, label},
+    env::Env,
     events::{Note, Topic},
     ff::{Answers, Fit, HeldOut, ShardState},
     spec::Spec,
@@ -36,15 +36,18 @@ pub(crate) struct Comparison {
     /// The right answers of the quick and of the tuned model; only for classes.
     correct: Option<[usize; 2]>,
     is_averaged: bool,
-    /// The quick model has the rest.
+    /// The tuned model's share of the result. The quick model has the rest.
     tuned_percent: u8,
-    /// That of the tuned model.
+    /// The temperature that calibrates the tuned model.
     temperature: f32,
 }
 
 /// The tuned model's answers for the held-out photos, and their calibration. `None` until `top` has answered them all.
 pub(in crate::model) fn tuned_trial(spec: &Spec, top: &ShardState) -> Option<(HeldOut, Fit)> {
-    let labels = spec.baseline().filter(|_| spec.target().is_class())?.labels.clone();
+    if !spec.target().is_class() {
+        return None;
+    }
+    let labels = spec.baseline()?.labels.clone();
     let mut logits = spec.network.validation_logits(&top.statistics)?;
     // The last step is filled up with repeated photos.
     logits.slice_axis_inplace(Axis(0), Slice::from(..labels.len()));
@@ -54,12 +57,12 @@ pub(in crate::model) fn tuned_trial(spec: &Spec, top: &ShardState) -> Option<(He
 }
 
 impl Comparison {
-    /// `None` unless both models have answered all held-out photos.
-    pub(crate) fn of(spec: &Spec, top: &ShardState) -> Option<Self> {
+    /// Compares the models; `None` unless both models have answered all held-out photos.
+    pub(crate) fn of(env: &Env, spec: &Spec, top: &ShardState) -> Option<Self> {
         let baseline = spec.baseline()?;
         let photos = baseline.labels.len();
         if !spec.target().is_class() {
-            let tuned_percent = validated::tuned_percent(spec, top)?;
+            let tuned_percent = validated::tuned_percent(env, spec, top)?;
             return Some(Self {
                 photos,
                 correct: None,
@@ -68,19 +71,17 @@ impl Comparison {
                 temperature: 1.0,
             });
         }
+
         let (tuned, fit) = tuned_trial(spec, top)?;
-        let quick = quick_trial(spec)?;
-        let tuned_percent = match baseline.is_averaged {
-            true => weigh_tuned(spec, &tuned.calibrated(fit.hundredths))?,
-            false => {
-                100 * u8::from(tuned_wins(
-                    &quick,
-                    &tuned,
-                    fit,
-                    &photo_weights(spec, &baseline.labels),
-                ))
-            }
+        let quick = quick_trial(env, spec)?;
+        let tuned_percent = if baseline.is_averaged {
+            weigh_tuned(env, spec, &tuned.calibrated(fit.hundredths))?
+        } else if tuned_wins(&quick, &tuned, fit, &photo_weights(spec, &baseline.labels)) {
+            100
+        } else {
+            0
         };
+
         Some(Self {
             photos,
             correct: Some([quick.correct, tuned.correct()]),
@@ -109,26 +110,25 @@ impl Comparison {
 }
 
 /// The tuned model's percentage of the mean, given its probabilities for the held-out photos.
-fn weigh_tuned(spec: &Spec, tuned: &Array2<f64>) -> Option<u8> {
+fn weigh_tuned(env: &Env, spec: &Spec, tuned: &Array2<f64>) -> Option<u8> {
     let labels = &spec.baseline()?.labels;
-    let quick = recorded_for_validation(spec)?.rows(&Vec::from_iter(0..labels.len() as u32));
+    let quick = recorded_for_validation(env, spec)?.rows(&Vec::from_iter(0..labels.len() as u32));
     let weights = photo_weights(spec, labels);
     let mean_weight = weights.iter().sum::<f64>() / weights.len() as f64;
-    let evidence = |(photo, label): (usize, &Label)| Evidence {
+    let evidence = labels.iter().enumerate().map(|(photo, label)| Evidence {
         quick: quick[[photo, usize::from(*label)]].into(),
         tuned: tuned[[photo, usize::from(*label)]],
         importance: weights[photo] / mean_weight,
-    };
-    Some(tuned_percent(&Vec::from_iter(labels.iter().enumerate().map(evidence))))
+    });
+    Some(tuned_percent(&Vec::from_iter(evidence)))
 }
 
 fn photo_weights(spec: &Spec, labels: &[Label]) -> Vec<f64> {
+    if !spec.is_balanced() {
+        return vec![1.0; labels.len()];
+    }
     let sizes = label::class_sizes(labels.iter().copied());
-    let weight = |label: &Label| match spec.is_balanced() {
-        true => 1.0 / sizes[usize::from(*label)] as f64,
-        false => 1.0,
-    };
-    labels.iter().map(weight).collect()
+    labels.iter().map(|label| 1.0 / sizes[usize::from(*label)] as f64).collect()
 }
 
 /// Whether so many validation photos are too few to tell which model is better.
@@ -146,10 +146,12 @@ impl fmt::Display for Comparison {
                 "the result is the mean of both models, in which the tuned one counts {percent} %"
             ),
         };
+
         let photos = counted(self.photos, "validation photo");
         let Some([quick_correct, tuned_correct]) = self.correct else {
             return write!(f, "{result}, by their errors on {photos}");
         };
+
         write!(
             f,
             "{result}: of {photos}, tuned got {tuned_correct} right and quick {quick_correct}"
@@ -159,5 +161,44 @@ impl fmt::Display for Comparison {
         }
         let is_behind = self.tuned_percent == 100 && tuned_correct < quick_correct;
         f.write_str(if is_behind { ", which is within chance" } else { "" })
+    }
+}
+
+/// With this many held-out photos the quick model has to lead by a standard error, because a smaller lead is mostly chance.
+/// With fewer, the tuned one has to, unless the baseline grants it a margin.
+pub(super) const MANY_HELD_OUT: usize = 60;
+
+/// Chooses one model, for tunings with the defaults of version 0.6 or with `--layers`. `weights` has one for each held-out photo.
+pub(super) fn tuned_wins(quick: &QuickTrial, tuned: &HeldOut, fit: Fit, weights: &[f64]) -> bool {
+    let pairs = quick.errors.iter().zip(tuned.errors(fit)).zip(weights);
+    let gains: Vec<f64> = pairs
+        .map(|((quick, tuned), weight)| weight * (f64::from(*quick) - f64::from(tuned)))
+        .collect();
+    // On so few photos, better probabilities alone prove little.
+    let may_win = weights.len() >= MANY_HELD_OUT || tuned.correct() > quick.correct;
+    let is_close =
+        quick.margin.is_some_and(|margin| quick.correct.saturating_sub(tuned.correct()) <= margin);
+    is_close || (may_win && favours_tuned(&gains))
+}
+
+/// `gains` has, for each photo, how much smaller the tuned model's error is.
+fn favours_tuned(gains: &[f64]) -> bool {
+    let sum: f64 = gains.iter().sum();
+    // Without a difference between the models, each sign is as likely as the other, and this is the sum's deviation.
+    let deviation = gains.iter().map(|gain| gain * gain).sum::<f64>().sqrt();
+    sum > if gains.len() < MANY_HELD_OUT { deviation } else { -deviation }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_less_likely_winner_needs_a_clear_lead() {
+        let tuned_wins = |won, lost, tied| {
+            favours_tuned(&[vec![1.0; won], vec![-1.0; lost], vec![0.0; tied]].concat())
+        };
+        assert!(tuned_wins(13, 7, 10) && tuned_wins(1, 0, 100) && tuned_wins(8, 12, 100));
+        assert!(!tuned_wins(12, 8, 10) && !tuned_wins(7, 13, 100) && !tuned_wins(0, 0, 100));
     }
 }

@@ -1,4 +1,4 @@
-//! The weight of the tuned model in a mean with the quick one.
+//! An ensemble: the weighted mean of the tuned and the quick model's probabilities, and the choice of its weight.
 
 use ndarray::Array2;
 
@@ -29,17 +29,17 @@ pub(super) fn tuned_percent(photos: &[Evidence]) -> u8 {
     let prior = 1.0 + PRIOR_SHARE * photos.len() as f64;
     let log_posterior = |percent: u8| {
         let weight = f64::from(percent) / 100.0;
-        let of_photo = |photo: &Evidence| {
+        let likelihoods = photos.iter().map(|photo| {
             let mean = weight * photo.tuned + (1.0 - weight) * photo.quick;
             photo.importance * libm::log(mean + LABEL_NOISE)
-        };
-        prior * libm::log(weight * (1.0 - weight)) + photos.iter().map(of_photo).sum::<f64>()
+        });
+        prior * libm::log(weight * (1.0 - weight)) + likelihoods.sum::<f64>()
     };
     let best = (1..100).max_by(|one, other| log_posterior(*one).total_cmp(&log_posterior(*other)));
     without_negligible(best.unwrap_or(0))
 }
 
-/// The same for labels and numbers, by the squared error of the outputs.
+/// The tuned model's weight for labels and numbers, by the squared error of the outputs.
 pub(super) fn least_squares_percent(
     quick: &Array2<f32>,
     tuned: &Array2<f32>,
@@ -56,6 +56,7 @@ pub(super) fn least_squares_percent(
         differences += difference * difference;
         errors += error * error;
     }
+
     let prior = errors / truth.len() as f64 / (PRIOR_DEVIATION * PRIOR_DEVIATION)
         + PRIOR_SHARE * differences;
     let weight = 0.5 + along / (differences + prior).max(f64::MIN_POSITIVE);
@@ -70,9 +71,7 @@ fn without_negligible(percent: u8) -> u8 {
     }
 }
 
-// FOLDED: The arithmetic of an ensemble: a weighted mean of the tuned and the quick model's probabilities.
-
-/// Both are photos x classes.
+/// The mean of the probabilities of both models, which are photos x classes.
 pub(in crate::model) fn weighted_mean(
     tuned: Array2<f32>,
     quick: &Array2<f32>,

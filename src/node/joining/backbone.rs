@@ -28,7 +28,6 @@ use crate::{
         sharing::{Patience, fetch_network},
     },
     spec::{HubName, Spec, origin_of, pinned_encoders},
-    system::context::Cancelled,
     text::megabytes,
 };
 
@@ -62,8 +61,8 @@ impl<'a> NetworkSource<'a> {
     }
 
     /// The source of a network that a run can do without. A machine that is offline on purpose would search for peers every time.
-    pub(crate) fn for_optional(self) -> Self {
-        match Hub::of_user().forbidden_by() {
+    pub(crate) fn for_optional(self, env: &Env) -> Self {
+        match Hub::of(env).forbidden_by() {
             Some(_) => Self { network: None, usual_network: || None, ..self },
             None => self,
         }
@@ -76,15 +75,15 @@ impl<'a> NetworkSource<'a> {
         id: &BackboneId,
         sink: &mut dyn EventSink,
     ) -> Result<(), FetchError> {
-        let hub = Hub::of_user();
+        let hub = Hub::of(env);
         let mut downloads = Vec::new();
         // Only searched once, because that takes seconds.
         let mut runs = None;
-        for network in missing_networks(id) {
+        for network in missing_networks(env, id) {
             Progress::new(env, sink).begin(Stage::Download)?;
             let on_hub = HubFile::of(&network);
             if let Some(file) = on_hub.and_then(|file| hub.cached_by_client(&file)) {
-                keep_model(blob_of(&network), &file).map_err(DownloadError::Disk)?;
+                keep_model(env, blob_of(&network), &file).map_err(DownloadError::Disk)?;
                 continue;
             }
 
@@ -92,7 +91,7 @@ impl<'a> NetworkSource<'a> {
                 self.is_users_choice || pinned_encoders().any(|(_, pinned)| pinned == network);
             let origin = if may_ask { origin_of(&network) } else { None };
             if let Some(origin) = &origin
-                && EncoderDownload::import_from_client(&hub, origin, Some(&network))?
+                && EncoderDownload::import_from_client(env, &hub, origin, Some(&network))?
             {
                 continue;
             }
@@ -127,9 +126,9 @@ impl<'a> NetworkSource<'a> {
         name: &HubName,
         sink: &mut dyn EventSink,
     ) -> Result<(), FetchError> {
-        let hub = Hub::of_user();
+        let hub = Hub::of(env);
         Progress::new(env, sink).begin(Stage::Download)?;
-        if EncoderDownload::import_from_client(&hub, name, None)? {
+        if EncoderDownload::import_from_client(env, &hub, name, None)? {
             return Ok(());
         }
         self.download_encoder(env, &hub, name, None, sink)
@@ -150,20 +149,22 @@ impl<'a> NetworkSource<'a> {
         };
         let search = async {
             if runs.is_none() {
-                *runs = Some(discover_runs(&network).await.ok()?.runs);
+                *runs = Some(discover_runs(env, &network).await.ok()?.runs);
             }
             let runs =
                 runs.iter().flatten().filter_map(|run| Some((run.id, run.spec.as_ref().ok()?)));
             for (run, spec) in runs.filter(|(_, spec)| has_it(spec)).take(MAX_RUNS) {
                 aim(&mut network, run);
                 let run = run_info(spec, &network, None, None);
-                if let Ok(file) = fetch_network(&run, id, &network, Patience::Short, sink).await {
+                if let Ok(file) =
+                    fetch_network(env, &run, id, &network, Patience::Short, sink).await
+                {
                     return Some(file);
                 }
             }
             None
         };
-        runtime().ok()?.block_on(run_until_cancelled(search)).ok()?
+        runtime().ok()?.block_on(run_until_cancelled(env, search)).ok()?
     }
 
     fn download_encoder(
@@ -180,12 +181,12 @@ impl<'a> NetworkSource<'a> {
             hub,
             name,
             expected,
-            &mut download_notes(sink, name.repository(), 0),
+            &mut download_notes(env, sink, name.repository(), 0),
         )?;
 
         let what = format!("{} from {host}", download.describe());
         self.ask_user(&what).map_err(|refusal| refusal.with_advice(advice))?;
-        Ok(download.run(hub, &mut download_notes(sink, &what, download.size()))?)
+        Ok(download.run(env, hub, &mut download_notes(env, sink, &what, download.size()))?)
     }
 
     fn download_files(
@@ -199,7 +200,7 @@ impl<'a> NetworkSource<'a> {
         self.ask_user(&format!("{} from {host}", HubFile::describe(files)))?;
         for file in files {
             let what = format!("{} from {host}", HubFile::describe(&[*file]));
-            hub.download(file, &mut download_notes(sink, &what, file.blob.size))?;
+            hub.download(file, &mut download_notes(env, sink, &what, file.blob.size))?;
         }
         Ok(())
     }
@@ -247,8 +248,12 @@ pub(crate) fn load_backbone(
     sink: &mut dyn EventSink,
 ) -> Result<(), JoinError> {
     let load = |_: &mut dyn EventSink| {
-        attach_frozen(spec)?;
-        spec.form.backbone().or(spec.form.text_encoder()).map(Extractor::cached).transpose()
+        attach_frozen(env, spec)?;
+        spec.form
+            .backbone()
+            .or(spec.form.text_encoder())
+            .map(|id| Extractor::cached(env, id))
+            .transpose()
     };
     with_backbone(env, source, sink, load).map(drop)
 }
@@ -265,7 +270,7 @@ pub(crate) fn with_backbone<T, E: Into<JoinError>>(
             source.get(env, &id, sink).map_err(|why| match why {
                 FetchError::Unavailable(why) => JoinError::NoBackbone { why, advice },
                 FetchError::Shortage(why) => FeaturesError::Shortage(why).into(),
-                FetchError::Cancelled => Cancelled.into(),
+                FetchError::Cancelled(cancelled) => cancelled.into(),
             })?;
         }
         result => return result,

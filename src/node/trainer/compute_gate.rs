@@ -9,16 +9,14 @@ use std::{
 };
 
 use ffp2p_net::Activity;
-
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
-use super::account::Account;
 use crate::{
     ff::{Buffers, Mark, Task, Workers},
     system::pool::Pool,
 };
 
-/// The scores, or the audits.
+/// One kind of side work: the scores, or the audits.
 #[derive(Debug, Default)]
 struct Lane {
     /// Jobs that have asked for a turn and are not finished.
@@ -46,10 +44,9 @@ fn lane_of(activity: Activity) -> usize {
 impl Turns {
     /// The lane whose turn is next; `None` if it is the trainer's.
     fn next(&self) -> Option<usize> {
-        let may_run = |lane: &Lane| {
-            lane.jobs > 0 && (self.is_trainer_idle || lane.is_urgent && self.owed.is_zero())
-        };
-        let ready = self.lanes.iter().enumerate().filter(|(_, lane)| may_run(lane));
+        let ready = self.lanes.iter().enumerate().filter(|(_, lane)| {
+            lane.jobs > 0 && (self.is_trainer_idle || (lane.is_urgent && self.owed.is_zero()))
+        });
         ready.min_by_key(|(_, lane)| (!lane.is_urgent, lane.lead)).map(|(at, _)| at)
     }
 
@@ -72,7 +69,7 @@ pub(crate) struct ComputeGate {
     buffers: Mutex<Buffers>,
     /// Suppresses idle benchmarks while the user needs the machine.
     paused: AtomicBool,
-    /// The same during the quick model's fit, which has threads of its own.
+    /// Suppresses idle benchmarks during the quick model's fit, which has threads of its own.
     is_fitting: AtomicBool,
 }
 
@@ -105,7 +102,7 @@ impl ComputeGate {
             && turns.lanes.iter().all(|lane| lane.jobs == 0)
     }
 
-    /// Must not be held while waiting for a turn.
+    /// The scratch memory. It must not be held while waiting for a turn.
     pub(crate) fn buffers(&self) -> MutexGuard<'_, Buffers> {
         self.buffers.lock()
     }
@@ -129,8 +126,10 @@ impl ComputeGate {
         }
         turns.is_training = true;
         drop(turns);
+
         let begin = Instant::now();
         let made = work();
+
         let mut turns = self.turns.lock();
         turns.is_training = false;
         turns.account.switch(Activity::Waiting, Instant::now());
@@ -255,6 +254,57 @@ impl Drop for Scorer<'_> {
     }
 }
 
+/// Where a node's time goes, from its first step on. The gate runs one activity at a time, so the times add up.
+///
+/// The network has threads of its own: on a busy processor it makes each activity take longer.
+#[derive(Debug, Default)]
+struct Account {
+    /// `None` before the first step.
+    current: Option<(Activity, Instant)>,
+    spent: [Duration; Activity::ALL.len()],
+}
+
+impl Account {
+    fn switch(&mut self, next: Activity, now: Instant) {
+        if let Some((activity, since)) = self.current {
+            self.spent[activity as usize] += now.saturating_duration_since(since);
+        }
+        if self.current.is_some() || next == Activity::Training {
+            self.current = Some((next, now));
+        }
+    }
+
+    /// The time of each of [`Activity::ALL`].
+    fn spent(&mut self, now: Instant) -> Vec<Duration> {
+        if let Some((activity, _)) = self.current {
+            self.switch(activity, now);
+        }
+        self.spent.to_vec()
+    }
+}
+
 #[cfg(test)]
 #[path = "compute_gate_tests.rs"]
 mod tests;
+
+#[cfg(test)]
+mod account_tests {
+    use super::*;
+
+    #[test]
+    fn every_second_since_the_first_step_is_counted_once() {
+        let mut account = Account::default();
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        for (activity, second) in [
+            (Activity::Merging, 0),
+            (Activity::Training, 5),
+            (Activity::Waiting, 8),
+            (Activity::Training, 9),
+        ] {
+            account.switch(activity, at(second));
+        }
+        let seconds: Vec<u64> = account.spent(at(13)).iter().map(Duration::as_secs).collect();
+        assert_eq!(seconds, [7, 0, 0, 0, 0, 1]);
+    }
+}

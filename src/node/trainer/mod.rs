@@ -1,6 +1,5 @@
 //! The trainer thread, which executes commands in order and knows nothing about peers.
 
-mod account;
 mod commands;
 mod compute_gate;
 mod input_cache;
@@ -22,7 +21,7 @@ use ffp2p_proto::MAX_SHARDS;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{completion::CLOSE_TIMEOUT, error::NodeError};
-use crate::{system::context::Context, train::schedule::Schedule};
+use crate::{env::Env, train::schedule::Schedule};
 pub(super) use commands::{BranchEnd, Command, Merged, Reply};
 pub(super) use compute_gate::{ComputeGate, Scorer};
 pub(super) use loaded_shard::hashed;
@@ -35,9 +34,9 @@ const QUEUE: usize = 8 * MAX_SHARDS;
 /// The trainer thread, and the queue to it.
 #[derive(Debug)]
 pub(super) struct Trainer {
-    /// `None` after closing.
+    /// The queue to the thread; `None` after closing.
     commands: Option<SyncSender<Command>>,
-    /// A panic drops the sender without a message.
+    /// Tells that the thread has ended. A panic drops the sender without a message.
     ended: Option<oneshot::Receiver<()>>,
     gate: Arc<ComputeGate>,
 }
@@ -47,6 +46,7 @@ impl Trainer {
     /// `by_chapter` it also prepares the images, so that later chapters' owners do not wait for
     /// that. Without a schedule it trains nothing.
     pub(super) fn start(
+        env: &Env,
         schedule: Option<Schedule>,
         gate: Arc<ComputeGate>,
         answers: mpsc::Sender<Vec<Reply>>,
@@ -55,20 +55,23 @@ impl Trainer {
         let (commands, queue) = sync_channel(QUEUE);
         let (end, ended) = oneshot::channel();
         let shared = Arc::clone(&gate);
-        let context = Context::current();
+        let env = env.clone();
         let work = move || {
-            context.adopt_thread();
             let gate = &shared;
             gate.pool().inside(move || {
-                let Some(schedule) = schedule else { return queue.iter().for_each(drop) };
+                let Some(schedule) = schedule else {
+                    while queue.recv().is_ok() {}
+                    return;
+                };
                 let mut worker = Worker::new(schedule, gate);
                 if worker.prepare(&answers, by_chapter) {
-                    worker.run(queue, &answers);
+                    worker.run(&env, queue, &answers);
                 }
             });
             // Fails if the node has stopped waiting.
             let _ = end.send(());
         };
+
         std::thread::Builder::new().name("train".to_owned()).spawn(work)?;
         Ok(Self { commands: Some(commands), ended: Some(ended), gate })
     }
@@ -89,11 +92,11 @@ impl Trainer {
     }
 
     pub(super) fn command(&self, command: Command) -> Result<(), NodeError> {
-        match self.commands.as_ref().map(|commands| commands.try_send(command)) {
-            Some(Ok(())) => Ok(()),
-            Some(Err(TrySendError::Full(_))) => Err(NodeError::Panicked("queue to the trainer")),
-            Some(Err(TrySendError::Disconnected(_))) | None => Err(NodeError::Stopped("trainer")),
-        }
+        let Some(commands) = &self.commands else { return Err(NodeError::Stopped("trainer")) };
+        commands.try_send(command).map_err(|error| match error {
+            TrySendError::Full(_) => NodeError::Panicked("queue to the trainer"),
+            TrySendError::Disconnected(_) => NodeError::Stopped("trainer"),
+        })
     }
 
     /// Ends the thread after its current command. The reply channel must be closed first.
@@ -120,7 +123,9 @@ mod tests {
         let _stall = gate.buffers();
         let (answers, _) = mpsc::channel(1);
         let schedule = Schedule::new(&run, 1).unwrap();
-        let mut trainer = Trainer::start(Some(schedule), Arc::clone(&gate), answers, true).unwrap();
+        let mut trainer =
+            Trainer::start(Env::process(), Some(schedule), Arc::clone(&gate), answers, true)
+                .unwrap();
         let runtime = tokio::runtime::Runtime::new().unwrap();
         assert!(runtime.block_on(trainer.close()).is_ok());
     }

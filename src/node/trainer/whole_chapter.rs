@@ -7,6 +7,7 @@ use ffp2p_proto::{Checkpoint, Hash};
 
 use super::{commands::BranchEnd, speed::Speed};
 use crate::{
+    env::Env,
     ff::Workers,
     train::{schedule::Schedule, sequential::Sequential},
 };
@@ -18,13 +19,13 @@ pub(super) struct ChapterTrainer {
 }
 
 impl ChapterTrainer {
-    pub(super) fn new(schedule: &Schedule) -> Option<Self> {
+    pub(super) fn new(env: &Env, schedule: &Schedule) -> Option<Self> {
         let run = schedule.run();
-        let schedule = Schedule::new(&run, 1).ok()?;
+        let schedule = Schedule::new_in(env, &run, 1).ok()?;
         Some(Self { sequential: Sequential::new(run.spec, schedule), state: Vec::new() })
     }
 
-    /// `None` if a start is unreadable, or the training diverges.
+    /// Trains a chapter, and returns its checkpoints; `None` if a start is unreadable, or the training diverges.
     pub(super) fn train(
         &mut self,
         schedule: &Schedule,
@@ -40,6 +41,7 @@ impl ChapterTrainer {
         if !is_loaded && self.sequential.resume(starts) != plan.chapter_start(chapter) {
             return None;
         }
+
         let network = schedule.network();
         let macs =
             Vec::from_iter(network.shards().into_iter().map(|shard| network.step_macs(shard)));
@@ -47,12 +49,12 @@ impl ChapterTrainer {
         let mut began = Instant::now();
         let mut time_step = |done: &[u64]| {
             // The first step of a branch would count the copying of the weights, which no other peer's speed does.
-            let timed = done
-                .iter()
-                .zip(&before)
-                .map(|(done, before)| done > before && !plan.ends_branch(*before));
-            let work: u64 =
-                timed.zip(&macs).map(|(is_timed, macs)| u64::from(is_timed) * macs).sum();
+            let mut work = 0;
+            for ((done, before), macs) in done.iter().zip(&before).zip(&macs) {
+                if done > before && !plan.ends_branch(*before) {
+                    work += macs;
+                }
+            }
             if work > 0 {
                 speed.trained(work, began);
             }
@@ -60,6 +62,7 @@ impl ChapterTrainer {
             began = Instant::now();
             true
         };
+
         let losses = self.sequential.chapter_while(chapter, workers, &mut time_step).ok()??;
         let ends = self.sequential.checkpoints();
         self.state.extend(ends.iter().map(|(end, _)| end.blob.hash));

@@ -1,4 +1,4 @@
-//! What the id of a text encoder says, and the two that ffp2p itself may choose.
+//! What the id of a text encoder says, and the list of the encoders that ffp2p itself may choose.
 
 use serde::{Deserialize, Serialize};
 
@@ -48,10 +48,12 @@ pub(crate) fn text_weights(
     file.with_architecture(Some(ARCHITECTURE)).with_encoder(short_json(&record))
 }
 
-/// `None` unless this untrusted id is that of one text encoder within the bounds.
+/// The encoder that an id describes; `None` unless this untrusted id is that of one text encoder within the bounds.
 pub(crate) fn text_description(id: &BackboneId) -> Option<TextDescription> {
-    let record = id.encoder().filter(|_| id.architecture() == Some(ARCHITECTURE))?;
-    let description = Record::deserialize(record).ok()?.text;
+    if id.architecture() != Some(ARCHITECTURE) {
+        return None;
+    }
+    let description = Record::deserialize(id.encoder()?).ok()?.text;
     let is_plain = id.is_sound() && id.side().is_none() && id.networks().count() == 1;
     (is_plain && description.check().is_ok()).then_some(description)
 }
@@ -74,9 +76,7 @@ pub(crate) fn multilingual_encoder() -> BackboneId {
     text_weights(BackboneId::of_hash(HASH, BYTES), description, origin.as_ref())
 }
 
-// FOLDED: The encoders that ffp2p itself may choose, for photos and for text.
-
-/// The encoders whose commit and hash are known beforehand, by their repositories.
+/// The encoders for photos and for text whose commit and hash are known beforehand, by their repositories.
 pub(crate) fn pinned_encoders() -> impl Iterator<Item = (&'static str, BackboneId)> {
     [
         (SIGLIP, siglip()),

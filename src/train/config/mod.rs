@@ -1,7 +1,7 @@
 //! From flags and a TOML file to the settings of a run. No data are read here.
 
 #[cfg(feature = "cli")]
-mod args;
+pub(crate) mod args;
 #[cfg(test)]
 #[cfg(feature = "cli")]
 mod page_tests;
@@ -22,14 +22,18 @@ use std::path::PathBuf;
 use crate::{
     backbone::FeaturesError,
     data::{DataError, Reading, Source},
+    env::Cancelled,
     model::ModelError,
     spec::{SpecBuilder, SpecError},
     text::{megabytes, shown, shown_path},
 };
 #[cfg(feature = "cli")]
-pub(crate) use args::choice;
+pub use args::SpecFlags;
 #[cfg(feature = "cli")]
-pub use args::{SpecArgs, SpecFlags};
+pub(crate) use args::choice;
+
+#[cfg(feature = "cli")]
+pub use crate::compat::spec_args::SpecArgs;
 
 /// Why the flags and the spec file give no spec.
 #[derive(Debug, thiserror::Error)]
@@ -37,7 +41,7 @@ pub use args::{SpecArgs, SpecFlags};
 pub enum SpecArgsError {
     /// The data set cannot be opened.
     #[error(transparent)]
-    Data(#[from] DataError),
+    Data(DataError),
     /// The features of the photos cannot be computed.
     #[error(transparent)]
     Features(FeaturesError),
@@ -70,6 +74,26 @@ pub enum SpecArgsError {
         /// The problem.
         reason: String,
     },
+}
+
+impl SpecArgsError {
+    /// Whether the job was cancelled. No fallback may accept such an error.
+    pub(crate) fn is_cancelled(&self) -> bool {
+        matches!(self, Self::Features(error) if error.is_cancelled())
+            || matches!(self, Self::Data(error) if error.is_cancelled())
+    }
+}
+
+impl From<Cancelled> for SpecArgsError {
+    fn from(cancelled: Cancelled) -> Self {
+        Self::Features(cancelled.into())
+    }
+}
+
+impl From<DataError> for SpecArgsError {
+    fn from(error: DataError) -> Self {
+        FeaturesError::from(error).into()
+    }
 }
 
 impl From<FeaturesError> for SpecArgsError {
@@ -164,7 +188,7 @@ impl RunConfig {
     }
 
     /// These values, with the missing ones taken from `other`.
-    pub(super) fn or(self, other: Self) -> Self {
+    pub(crate) fn or(self, other: Self) -> Self {
         Self {
             data: self.data.or(other.data),
             init: self.init.or(other.init),

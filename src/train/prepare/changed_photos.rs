@@ -191,9 +191,8 @@ mod tests {
         }
         let mut count = 0;
         let mut sink = |_: &_| ();
-        let env = Env::process();
         let mut work = Compute::in_session(
-            Session::new(&env, &mut sink),
+            Session::new(Env::process(), &mut sink),
             JobKind { has_network: false, run: None },
         );
         let outcome =

@@ -23,8 +23,8 @@ pub(super) fn check_resolution(env: &Env, request: &Request<'_>) -> Result<(), S
     }
 
     let asked = request.settings().features.clone().unwrap_or_else(Features::for_photos);
-    let last =
-        backbone::resolve(&asked, request.fallback)?.and_then(|weights| weights.networks().last());
+    let last = backbone::resolve(env, &asked, request.fallback)?
+        .and_then(|weights| weights.networks().last());
     let can_read = last.is_some_and(|network| {
         let pretrained = pretrained_of(&network);
         match pretrained.encoder() {
@@ -46,7 +46,7 @@ pub(super) fn check_resolution(env: &Env, request: &Request<'_>) -> Result<(), S
 /// Refuses a `--features` for photos that is unknown or contradicts other settings, before the long stages.
 pub(super) fn check_features(env: &Env, request: &Request<'_>) -> Result<(), SpecArgsError> {
     let Some(asked) = request.typed_network() else { return Ok(()) };
-    backbone::resolve(asked, request.fallback)?;
+    backbone::resolve(env, asked, request.fallback)?;
     if request.config.reading.image_size.is_some() {
         return Err(FeaturesError::ImageSize.into());
     }
@@ -86,14 +86,14 @@ fn names_network_of(env: &Env, asked: &Features, spec: &Spec) -> Result<bool, Fe
     let own = spec.pretrained_weights().map(BackboneId::weights);
     if spec.form.has_texts() {
         // A name that gives no encoder is not the model's.
-        return Ok(backbone::resolve_for_text(asked).unless_cancelled()?.ok() == own);
+        return Ok(backbone::resolve_for_text(env, asked).unless_cancelled()?.ok() == own);
     }
     if *asked == Features::Resnet18 {
         // Scripts name it with any model that had the default features.
         let defaults = [
             BackboneId::resnet18(),
             BackboneId::torchvision(),
-            backbone::default_weights(Fallback::Refused),
+            backbone::default_weights(env, Fallback::Refused),
             siglip(),
         ];
         return Ok(own.is_some_and(|weights| defaults.contains(&weights)));
@@ -102,7 +102,7 @@ fn names_network_of(env: &Env, asked: &Features, spec: &Spec) -> Result<bool, Fe
         return Ok(true);
     }
 
-    let named = backbone::resolve(asked, Fallback::Allowed)?;
+    let named = backbone::resolve(env, asked, Fallback::Allowed)?;
     let tuned = named.iter().flat_map(BackboneId::networks).last().map(|last| last.weights());
     Ok(named == own
         || (spec.frozen_weights().is_some() && tuned == own)

@@ -115,7 +115,12 @@ impl<'a> Work<'a> for Compute<'a> {
         self.fetch(pooled.backbone())?;
         let progress = &self.session.progress;
         forecast::while_decoding(self.env(), progress, self.job, 0, 0.0);
-        pooled.read(&request.reading, &request.hints, Some(&mut progress.watch(Stage::Features)?))
+        pooled.read(
+            self.env(),
+            &request.reading,
+            &request.hints,
+            Some(&mut progress.watch(Stage::Features)?),
+        )
     }
 
     fn describe(&mut self, data: &Data, is_preview: bool) {
@@ -135,11 +140,11 @@ impl<'a> Work<'a> for Compute<'a> {
     }
 
     fn check_fetched(&self, id: &BackboneId) -> Result<(), FeaturesError> {
-        backbone::require_files(id)
+        backbone::require_files(self.env(), id)
     }
 
     fn require(&mut self, id: &BackboneId) -> Result<(), FeaturesError> {
-        backbone::require_files(id)
+        backbone::require_files(self.env(), id)
     }
 
     fn load(&mut self, id: &BackboneId) -> Result<(), FeaturesError> {
@@ -149,7 +154,7 @@ impl<'a> Work<'a> for Compute<'a> {
     }
 
     fn network(&self, id: &BackboneId) -> Result<Option<Arc<Backbone>>, FeaturesError> {
-        Backbone::cached(id).map(Some)
+        Backbone::cached_in(self.env(), id).map(Some)
     }
 
     fn probe(&mut self, probe: Probe<'_>) -> Result<SpecBuilder, FeaturesError> {
@@ -179,7 +184,15 @@ impl<'a> Work<'a> for Compute<'a> {
             }
             Ok(())
         };
-        backbone::extract_with(images, Some(source), id, turn, session.trusted_team(), &mut watch)
+        backbone::extract_with(
+            self.env(),
+            images,
+            Some(source),
+            id,
+            turn,
+            session.trusted_team(),
+            &mut watch,
+        )
     }
 
     fn text_features(
@@ -193,8 +206,13 @@ impl<'a> Work<'a> for Compute<'a> {
 
         let began = Instant::now();
         let team = self.session.trusted_team();
-        let encoded =
-            backbone::encode_texts(table, id, team, &mut progress.watch(Stage::Features)?);
+        let encoded = backbone::encode_texts(
+            self.env(),
+            table,
+            id,
+            team,
+            &mut progress.watch(Stage::Features)?,
+        );
         self.text_seconds = began.elapsed().as_secs_f64();
         encoded
     }
@@ -234,7 +252,11 @@ impl<'a> Work<'a> for Compute<'a> {
         tuning: Run,
         weights: &BackboneId,
     ) -> Result<Run, SpecArgsError> {
-        Ok(begin_with(tuning, Path::new(weights.hash()), backbone::weights_file(weights)?)?)
+        Ok(begin_with(
+            tuning,
+            Path::new(weights.hash()),
+            backbone::weights_file(self.env(), weights)?,
+        )?)
     }
 
     fn freeze_weights(&mut self, tuning: Run, weights: &BackboneId) -> Result<Run, SpecArgsError> {

@@ -65,11 +65,11 @@ pub(crate) fn dry_run(
     budget: Option<Budget>,
     sink: &mut dyn EventSink,
 ) -> Result<(DryRun, Option<Spec>), SpecArgsError> {
-    let hub = Hub::of_user();
+    let hub = Hub::of(env);
     let mut needs = Needs::default();
     let mut recorder = Recorder::new(sink);
     if let Some(budget) = budget
-        && !config.names_new_network()
+        && !config.names_new_network(env)
     {
         let request = Request::new(&config, Fallback::Refused)?;
         let mut work = Estimate::new(env, &request, &mut needs, &mut recorder);
@@ -79,7 +79,7 @@ pub(crate) fn dry_run(
     let fallback = if hub.forbidden_by().is_some() { Fallback::Allowed } else { Fallback::Refused };
     let request = Request::new(&config, fallback)?;
     let mut work = Estimate::new(env, &request, &mut needs, &mut recorder);
-    let (read, run) = if config.names_new_network() && config.init.is_none() {
+    let (read, run) = if config.names_new_network(env) && config.init.is_none() {
         (read_and_show(&request, &mut work)?, None)
     } else {
         check_resolution(env, &request)?;
@@ -91,7 +91,7 @@ pub(crate) fn dry_run(
     if let Some(run) = &run {
         recorder.notes.extend(pixel_note(&config, &run.data));
     } else if let Some(asked) = &config.settings.features {
-        needs.downloads.extend(downloads(&hub, asked));
+        needs.downloads.extend(downloads(env, &hub, asked));
     }
     if let Some(variable) = hub.forbidden_by()
         && !needs.downloads.is_empty()
@@ -111,7 +111,8 @@ pub(crate) fn outline_tuning(
     config: &RunConfig,
     sink: &mut dyn EventSink,
 ) -> Result<Option<(Run, Option<QuickModel>)>, SpecArgsError> {
-    if config.settings.tune != Some(true) || config.init.is_some() || config.names_new_network() {
+    if config.settings.tune != Some(true) || config.init.is_some() || config.names_new_network(env)
+    {
         return Ok(None);
     }
 

@@ -93,9 +93,11 @@ impl<'a> Estimate<'a> {
 }
 
 /// The files of these features that the cache lacks.
-pub(super) fn downloads(hub: &Hub, features: &Features) -> Vec<Download> {
-    let known = known_networks(features).into_iter().flat_map(|id| hub.downloads_for(&id));
-    known.chain(unpinned_names(features).iter().filter_map(|name| hub.download_of(name))).collect()
+pub(super) fn downloads(env: &Env, hub: &Hub, features: &Features) -> Vec<Download> {
+    let known = known_networks(env, features).into_iter().flat_map(|id| hub.downloads_for(&id));
+    known
+        .chain(unpinned_names(env, features).iter().filter_map(|name| hub.download_of(name)))
+        .collect()
 }
 
 impl<'a> Work<'a> for Estimate<'a> {
@@ -120,7 +122,7 @@ impl<'a> Work<'a> for Estimate<'a> {
         request: &DataRequest,
     ) -> Result<Data, FeaturesError> {
         self.fetch(pooled.backbone())?;
-        let data = pooled.read(&request.reading, &request.hints, None)?;
+        let data = pooled.read(self.env(), &request.reading, &request.hints, None)?;
         let own = data.sample_count().saturating_sub(pooled.feature_only_photos());
         self.skip_photos(pooled.backbone(), own)?;
         Ok(data)
@@ -135,8 +137,8 @@ impl<'a> Work<'a> for Estimate<'a> {
     }
 
     fn obtain(&mut self, features: &Features, is_optional: bool) -> Result<(), FetchError> {
-        let hub = Hub::of_user();
-        let needed = downloads(&hub, features);
+        let hub = Hub::of(self.env());
+        let needed = downloads(self.env(), &hub, features);
         let is_new = needed.iter().any(|download| !self.needs.downloads.contains(download));
         if is_optional
             && is_new
@@ -150,16 +152,16 @@ impl<'a> Work<'a> for Estimate<'a> {
 
     /// Expects every download that is allowed to succeed.
     fn check_fetched(&self, id: &BackboneId) -> Result<(), FeaturesError> {
-        let hub = Hub::of_user();
+        let hub = Hub::of(self.env());
         if hub.forbidden_by().is_none() || hub.downloads_for(id).is_empty() {
             return Ok(());
         }
-        backbone::require_files(id)
+        backbone::require_files(self.env(), id)
     }
 
     /// Only lists the network among the downloads.
     fn require(&mut self, id: &BackboneId) -> Result<(), FeaturesError> {
-        self.needs.downloads.extend(Hub::of_user().downloads_for(id));
+        self.needs.downloads.extend(Hub::of(self.env()).downloads_for(id));
         Ok(())
     }
 
@@ -172,10 +174,10 @@ impl<'a> Work<'a> for Estimate<'a> {
     }
 
     fn network(&self, id: &BackboneId) -> Result<Option<Arc<Backbone>>, FeaturesError> {
-        if !backbone::missing_networks(id).is_empty() {
+        if !backbone::missing_networks(self.env(), id).is_empty() {
             return Ok(None);
         }
-        Backbone::cached(id).map(Some)
+        Backbone::cached_in(self.env(), id).map(Some)
     }
 
     fn probe(&mut self, probe: Probe<'_>) -> Result<SpecBuilder, FeaturesError> {
@@ -206,7 +208,7 @@ impl<'a> Work<'a> for Estimate<'a> {
         self.before_network(&table)?;
         self.skip_features(id, forecast::text_seconds(self.env(), &table, id));
         self.require(id)?;
-        EncodedTable::blank(table, id)
+        EncodedTable::blank(self.env(), table, id)
     }
 
     fn resize(

@@ -1,8 +1,7 @@
 //! Keeps a fallback from taking a cancellation for a failure.
 
 use crate::{
-    backbone::FeaturesError, data::DataError, system::context::Cancelled,
-    train::config::SpecArgsError,
+    backbone::FeaturesError, data::DataError, env::Cancelled, train::config::SpecArgsError,
 };
 
 /// An error that may be a cancellation.

@@ -71,12 +71,12 @@ pub(super) fn macs(backbone: &BackboneId) -> f64 {
 }
 
 pub(super) fn usual_seconds_per_photo(env: &Env, id: &BackboneId) -> f64 {
-    macs(id) / USUAL_MACS / feature_threads() as f64
+    macs(id) / USUAL_MACS / feature_threads(env) as f64
 }
 
 /// The time for the features of a table's free text.
 pub(super) fn text_seconds(env: &Env, table: &Data, id: &BackboneId) -> f64 {
-    table.texts().map_or(0.0, |texts| encoding_seconds(texts, id)) / feature_threads() as f64
+    table.texts().map_or(0.0, |texts| encoding_seconds(texts, id)) / feature_threads(env) as f64
 }
 
 /// A set of the size that these features will give, to check and to time a run without them.
@@ -100,7 +100,8 @@ pub(super) fn sample_count(data: &Data) -> f64 {
 /// Seconds for a run of dense layers on so many threads.
 pub(super) fn training_seconds(env: &Env, run: &Run, threads: usize) -> f64 {
     let pool = Pool::new(threads);
-    let steps = pool.inside(|| bench::whole_run(run, threads, &pool)).unwrap_or(USUAL_TRAINING);
+    let steps =
+        pool.inside(|| bench::whole_run(env, run, threads, &pool)).unwrap_or(USUAL_TRAINING);
     steps + weights_of_all_chapters(run) * USUAL_CHAPTER_END + probe_seconds(run)
 }
 

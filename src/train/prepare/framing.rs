@@ -178,7 +178,7 @@ impl Probe<'_> {
             // A round may show that a helper cannot be trusted.
             let team = team.filter(|team| !team.is_tainted());
             let features =
-                backbone::extract_some(images, &sample.photos, source, &id, team, &mut watch);
+                backbone::extract_some(env, images, &sample.photos, source, &id, team, &mut watch);
             features.map(|features| probe_score(&features, &labels, &outputs, &sample.folds))
         };
 
@@ -203,16 +203,21 @@ pub(super) fn frame_forecast(env: &Env, request: &Request<'_>) -> Arc<FrameForec
     let networks = OnceLock::new();
     // The stage that needs an unknown network refuses it.
     Arc::new(move |photos| match networks.get_or_init(|| config.networks(&env, fallback)) {
-        Ok(Some(networks)) => likely_frames(&config, networks, photos),
+        Ok(Some(networks)) => likely_frames(&env, &config, networks, photos),
         Ok(None) | Err(_) => Vec::new(),
     })
 }
 
-fn likely_frames(config: &RunConfig, networks: &BackboneId, photos: &Outlook) -> Vec<Frame> {
+fn likely_frames(
+    env: &Env,
+    config: &RunConfig,
+    networks: &BackboneId,
+    photos: &Outlook,
+) -> Vec<Frame> {
     let settings = &config.settings;
     let tunes = settings.tune == Some(true);
     let mut squares = Vec::new();
-    if !tunes || config.makes_quick_model_first() {
+    if !tunes || config.makes_quick_model_first(env) {
         squares = backbone::likely_frames(networks, settings, photos);
     }
     let tuned =

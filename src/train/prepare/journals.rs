@@ -56,9 +56,9 @@ impl Journals {
         self.open.take_if(|open| open.images != *path);
         let open = self.open.get_or_insert_with(|| {
             let images = path.clone();
-            if let Ok(cache) = PreviewCache::of(path)
+            if let Ok(cache) = PreviewCache::of(env, path)
                 && !self.ignores_index
-                && let Ok(workspace) = cache.open(temporary(env))
+                && let Ok(workspace) = cache.open(env, temporary(env))
             {
                 return Open { images, workspace, cache: Some(cache), files: None };
             }
@@ -69,5 +69,5 @@ impl Journals {
 }
 
 fn temporary(env: &Env) -> Workspace {
-    Workspace::temporary(&scratch_folder(), env.threads())
+    Workspace::temporary(&scratch_folder(env), env.threads())
 }

@@ -152,8 +152,8 @@ impl RunConfig {
     }
 
     /// Whether `--features` names a repository of which nothing is known before its download.
-    pub(crate) fn names_new_network(&self) -> bool {
-        self.settings.features.iter().any(|asked| !unpinned_names(asked).is_empty())
+    pub(crate) fn names_new_network(&self, env: &Env) -> bool {
+        self.settings.features.iter().any(|asked| !unpinned_names(env, asked).is_empty())
     }
 
     /// The pretrained networks that the flags mean before any photo is seen.
@@ -163,11 +163,11 @@ impl RunConfig {
         fallback: Fallback,
     ) -> Result<Option<BackboneId>, FeaturesError> {
         match &self.settings.features {
-            Some(asked) => backbone::resolve(asked, fallback),
-            None if self.settings.tune == Some(true) && self.rules_out_lora().is_some() => {
-                Ok(Some(backbone::resnet_weights(fallback)))
+            Some(asked) => backbone::resolve(env, asked, fallback),
+            None if self.settings.tune == Some(true) && self.rules_out_lora(env).is_some() => {
+                Ok(Some(backbone::resnet_weights(env, fallback)))
             }
-            None => Ok(Some(backbone::default_weights(fallback))),
+            None => Ok(Some(backbone::default_weights(env, fallback))),
         }
     }
 
@@ -177,16 +177,16 @@ impl RunConfig {
     }
 
     /// Whether a tuning with these flags is likely to need the features of its photos.
-    pub(crate) fn makes_quick_model_first(&self) -> bool {
+    pub(crate) fn makes_quick_model_first(&self, env: &Env) -> bool {
         self.init.is_none()
             && self.may_compare()
-            && self.rules_out_lora().is_none()
+            && self.rules_out_lora(env).is_none()
             && self.settings.features != Some(Features::Resnet18)
     }
 
     /// The flag because of which the default network is not tuned.
-    pub(super) fn rules_out_lora(&self) -> Option<&'static str> {
-        let default = backbone::default_weights(Fallback::Refused);
+    pub(super) fn rules_out_lora(&self, env: &Env) -> Option<&'static str> {
+        let default = backbone::default_weights(env, Fallback::Refused);
         let tuned = default.networks().last().map(|network| pretrained_of(&network));
         let cannot_read = tuned
             .zip(self.reading.image_size)
@@ -237,7 +237,7 @@ mod tests {
         for (side, suits) in [(32, false), (224, true), (300, true), (449, false)] {
             let mut config = RunConfig::default();
             config.reading.image_size = Some(side);
-            assert_eq!(config.rules_out_lora().is_none(), suits, "{side}");
+            assert_eq!(config.rules_out_lora(Env::process()).is_none(), suits, "{side}");
         }
     }
 }

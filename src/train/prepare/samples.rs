@@ -27,7 +27,8 @@ pub(super) fn read_table(
     request: &Request<'_>,
     work: &mut dyn Work<'_>,
 ) -> Result<Rows, SpecArgsError> {
-    let typed_encoder = request.typed_network().map(resolve_for_text).transpose()?;
+    let typed_encoder =
+        request.typed_network().map(|asked| resolve_for_text(work.env(), asked)).transpose()?;
     let table = read_and_show(request, work)?;
     tables::fetch_encoder(request, work, table, typed_encoder)
 }

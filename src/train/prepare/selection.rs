@@ -14,12 +14,12 @@ use super::{
 };
 use crate::{
     data::{Column, Data, Fold},
-    env::Env,
+    env::{Cancelled, Env},
     events::Stage,
     ff::{Inline, Objective, Pretrained, Workers, epoch_order},
     model::OodDetector,
     spec::{Placement, Run, Spec, SpecBuilder, SpecError},
-    system::{context::Cancelled, pool::Pool},
+    system::pool::Pool,
     train::config::SpecArgsError,
 };
 
@@ -163,8 +163,9 @@ pub(super) fn default_loss(
     let epochs = if is_brief { vec![run.spec.epochs.div_ceil(BRIEF)] } else { lengths(&run, true) };
     // How many such trials follow is not known, so they have no count.
     let progress = &session.progress;
-    let best =
-        best_trial(&run, &epochs, &session.env.pool(), &|stage, _, _| progress.begin(stage))?;
+    let best = best_trial(session.env, &run, &epochs, &session.env.pool(), &|stage, _, _| {
+        progress.begin(stage)
+    })?;
     Ok(best.map(|(_, findings)| findings.loss))
 }
 
@@ -183,7 +184,8 @@ pub(super) fn select(
     forecast_trials(session, &run, training);
 
     let lengths = lengths(&run, settings.epochs.is_none());
-    let best = best_trial(&run, &lengths, &session.env.pool(), &session.stage_watch())?;
+    let best =
+        best_trial(session.env, &run, &lengths, &session.env.pool(), &session.stage_watch())?;
     // If the settings do not allow the best length, the run keeps its own.
     if let Some((epochs, _)) = best
         && !is_too_long(&run)
@@ -203,12 +205,13 @@ pub(super) fn select(
 
 /// [`select`] for a run on features, whose length no trial changes.
 pub(super) fn calibrate(
+    env: &Env,
     run: &mut Run,
     pool: &Pool,
     watch: &StageWatch<'_>,
 ) -> Result<(), Cancelled> {
     if applies(&run.spec) {
-        let best = best_trial(run, &lengths(run, false), pool, watch)?;
+        let best = best_trial(env, run, &lengths(run, false), pool, watch)?;
         record_findings(run, best.map(|(_, findings)| findings));
     }
     Ok(())
@@ -300,6 +303,7 @@ fn lengths(run @ Run { spec, .. }: &Run, may_shorten: bool) -> Vec<u64> {
 
 /// The epochs with the least loss, and their findings. `None` if the run gets no trials, or if one fails.
 fn best_trial(
+    env: &Env,
     run: &Run,
     lengths: &[u64],
     pool: &Pool,
@@ -323,7 +327,7 @@ fn best_trial(
     let mut best = None::<(u64, Findings)>;
     let mut worse = 0;
     for epochs in lengths.iter().copied().rev() {
-        let answers = pool.map(&folds, |fold| fold.run(run, epochs, workers, &after_epoch));
+        let answers = pool.map(&folds, |fold| fold.run(env, run, epochs, workers, &after_epoch));
         let answers = match answers.into_iter().collect() {
             Ok(answers) => answers,
             Err(TrialError::Failed) => return Ok(None),

@@ -16,11 +16,10 @@ use crate::{
     backbone::{self, FeaturesError, PhotoStorage, Team},
     cache::{Cache, decoded::DecodedSet},
     data::{BackboneId, Data, DataError, Frame, Source, memory::room},
-    env::Env,
+    env::{Cancelled, Env},
     events::{EventSink, Note, Stage, notes::note, progress::Progress},
     spec::{Run, Spec},
     store::kept::listing::kept_runs,
-    system::context::Cancelled,
 };
 
 /// A run on pixels gets a copy of its set if the reading took this long, up to this size.
@@ -139,9 +138,10 @@ impl<'a> Session<'a> {
         let photos = match cached.as_ref().and_then(DecodedSet::samples) {
             Some(photos) => photos,
             None => {
-                let reduced = backbone::reduce(images, source, frame, storage, &mut watch)?;
+                let reduced =
+                    backbone::reduce(self.env, images, source, frame, storage, &mut watch)?;
                 cached
-                    .and_then(|cached| cached.save(&reduced, has_unfinished_run))
+                    .and_then(|cached| cached.save(&reduced, |id| has_unfinished_run(self.env, id)))
                     .unwrap_or(reduced)
             }
         };
@@ -160,7 +160,8 @@ impl<'a> Session<'a> {
             && !cache.has(data.id())
         {
             let key = cache_keys::pixels(request);
-            DecodedSet::new(&cache, &key, cache_keys::stamp(data)).save(data, has_unfinished_run);
+            DecodedSet::new(&cache, &key, cache_keys::stamp(data))
+                .save(data, |id| has_unfinished_run(self.env, id));
         }
     }
 
@@ -193,8 +194,8 @@ impl<'a> Session<'a> {
 }
 
 /// Whether an unfinished run needs this set, even after the files have changed.
-fn has_unfinished_run(data_id: &str) -> bool {
-    kept_runs().iter().any(|run| run.spec.data == data_id && !run.is_complete())
+fn has_unfinished_run(env: &Env, data_id: &str) -> bool {
+    kept_runs(env).iter().any(|run| run.spec.data == data_id && !run.is_complete())
 }
 
 #[cfg(test)]
@@ -248,7 +249,7 @@ mod tests {
         let old = source.read_with(&plain, &hints, &mut |_, _| {}).unwrap();
         let spec = Spec::builder().batch_size(4).build(&old).unwrap();
         let id = || {
-            read_for(&Env::process(), &spec, &source, plain.clone(), &mut |_: &_| ())
+            read_for(Env::process(), &spec, &source, plain.clone(), &mut |_: &_| ())
                 .unwrap()
                 .id()
                 .to_owned()

@@ -40,10 +40,9 @@ impl RunConfig {
     /// # Errors
     /// The first invalid file or setting.
     pub fn prepare(&self, sink: &mut dyn EventSink) -> Result<Run, SpecArgsError> {
-        let env = Env::process();
         let config = self.clone().with_target_in_data()?;
         let request = Request::new(&config, Fallback::Allowed)?;
-        prepare(&request, &mut Compute::new(&env, &request, sink))
+        prepare(&request, &mut Compute::new(Env::process(), &request, sink))
     }
 
     /// [`RunConfig::prepare`] without progress.

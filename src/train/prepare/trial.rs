@@ -5,11 +5,11 @@ use ndarray::{Array2, Axis};
 use super::fallback::MayBeCancelled;
 use crate::{
     data::{Data, Fold, Label, gather},
+    env::{Cancelled, Env},
     events::Stage,
     ff::{Answers, Network, NetworkSpec, Target, Validation, Workers},
     model::{Fit, HeldOut, begin_like},
     spec::{Run, Spec, SpecBuilder},
-    system::context::Cancelled,
     train::{
         schedule::{Schedule, right_outputs},
         sequential::Sequential,
@@ -44,11 +44,12 @@ impl MayBeCancelled for TrialError {
 
 /// Trains a run without scoring or storing it.
 pub(super) fn fit_network(
+    env: &Env,
     run: &Run,
     workers: &dyn Workers,
     after_epoch: &dyn Fn() -> Result<(), Cancelled>,
 ) -> Result<Network, TrialError> {
-    let schedule = Schedule::new(run, 1).map_err(|_| TrialError::Failed)?;
+    let schedule = Schedule::new_in(env, run, 1).map_err(|_| TrialError::Failed)?;
     let mut training = Sequential::new(run.spec.clone(), schedule);
     let plan = run.spec.run_plan();
     for chapter in 0..plan.chapters() {
@@ -114,13 +115,14 @@ impl TrainingFold {
     /// Trains on the smaller set, and answers the held-out samples.
     pub(super) fn run(
         &self,
+        env: &Env,
         whole: &Run,
         epochs: u64,
         workers: &dyn Workers,
         after_epoch: &dyn Fn() -> Result<(), Cancelled>,
     ) -> Result<TrialAnswers, TrialError> {
         let run = self.smaller_run(whole, epochs).ok_or(TrialError::Failed)?;
-        let network = fit_network(&run, workers, after_epoch)?;
+        let network = fit_network(env, &run, workers, after_epoch)?;
         Ok(self.answer(&run.spec, &network, &whole.data, workers))
     }
 

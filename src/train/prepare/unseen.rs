@@ -38,7 +38,8 @@ pub(crate) fn read_unseen(
 
     let recorded = spec.split_record().and(seen_by(spec, false));
     let is_listed = recorded.as_ref().is_some_and(SeenSamples::is_complete);
-    let cached = if is_listed { Default::default() } else { seen::recorded(&spec.data) };
+    let cached =
+        if is_listed { Default::default() } else { seen::recorded(work.env(), &spec.data) };
     // The usual split of changed files is no test for these.
     let is_strict = is_continued(spec) || spec.test_share() == Some(0.0);
     let mut plan = request.hints.split.clone();
@@ -122,7 +123,7 @@ pub(super) fn read_to_continue(
     }
 
     if may_compare && !has_record {
-        request.hints.seen = seen::recorded(&initial.data).into();
+        request.hints.seen = seen::recorded(work.env(), &initial.data).into();
     }
     let seen = seen_by(initial, !request.hints.seen.is_empty());
     samples_of(work, initial, &request.with_split(SplitPlan::new(SplitRule::Stable, seen)))
@@ -192,16 +193,16 @@ pub(crate) fn record_seen(env: &Env, run: &Run) {
 
     let start = run.start.as_ref().and_then(|start| Model::read(Path::new(""), &start.file).ok());
     if let Some(Model { spec, .. }) = start {
-        let earlier = seen::recorded(&spec.data);
+        let earlier = seen::recorded(env, &spec.data);
         // The cache is trusted to have whatever a spec had no room for.
         if earlier.is_empty() && seen_by(&spec, false).is_some_and(|seen| seen.is_truncated()) {
-            return seen::forget(&run.spec.data);
+            return seen::forget(env, &run.spec.data);
         }
         samples.extend(earlier);
     }
 
-    samples.extend(seen::recorded(&run.spec.data));
-    if let Err(error) = seen::write(&run.spec.data, &samples) {
+    samples.extend(seen::recorded(env, &run.spec.data));
+    if let Err(error) = seen::write(env, &run.spec.data, &samples) {
         tracing::debug!(%error, "the training samples are not recorded");
     }
 }

@@ -143,7 +143,7 @@ pub(crate) trait Work<'a> {
     /// Lets helpers fetch these networks while this machine reads on.
     fn offer_weights(&self, id: &BackboneId) {
         if let Some(team) = self.team() {
-            team.offer_weights(id);
+            team.offer_weights(self.env(), id);
         }
     }
 
@@ -186,7 +186,7 @@ pub(crate) trait Work<'a> {
 
     /// [`Work::fetch`] without telling helpers.
     fn fetch_for_self(&mut self, id: &BackboneId) -> Result<(), FeaturesError> {
-        backbone::check_memory(id)?;
+        backbone::check_memory(self.env(), id)?;
         self.download(id)
     }
 
@@ -194,7 +194,7 @@ pub(crate) trait Work<'a> {
     fn fetch_optional(&mut self, id: &BackboneId) -> Result<(), FeaturesError> {
         self.download(id)?;
         self.check_fetched(id)?;
-        backbone::check_memory(id)?;
+        backbone::check_memory(self.env(), id)?;
         self.offer_weights(id);
         Ok(())
     }

@@ -6,7 +6,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Known;
-use super::members::roll_call::Calls;
+use super::members::Calls;
+use crate::message::{Piece, SideWork, Speeds};
 use crate::outbox::Outbox;
 use crate::{BatchRun, Checkpoint, Heartbeat, Kept, MAX_LIST, NodeId, Time};
 
@@ -52,19 +53,24 @@ impl Known {
                 self.note_progress(shard, done);
             }
         }
+
         // Forgetting a new result would stall the run until the next heartbeat.
         if !self.members.has_just_announced(from, self.now) {
             self.checkpoints.replace(from, &heartbeat.held, heartbeat.held.len() < MAX_HELD);
             self.forget_unlisted_changes(from, &heartbeat.changes);
         }
+
         for checkpoint in heartbeat.held {
             self.learn_from(checkpoint, from, out);
         }
         for change in heartbeat.changes {
             self.learn_change(change, from, out);
         }
+
         if heartbeat.basis == self.basis() {
-            heartbeat.scores.into_iter().for_each(|score| self.learn_score(score, out));
+            for score in heartbeat.scores {
+                self.learn_score(score, out);
+            }
             let training = heartbeat.progress.iter().map(|(_, done)| *done);
             if let Some(step) = training.filter(|done| *done < self.plan.steps).max() {
                 self.note_training(from, self.plan.chapter_of(step), out);
@@ -100,7 +106,13 @@ impl Known {
             let runs = runs.iter().take(MAX_RUNS);
             runs.map(move |run| BatchRun { shard, from: run.start, until: run.end })
         });
-        let speeds = Heartbeat::pack_speeds(self.own.speed, self.own.link);
+        let speeds = Speeds {
+            compute: self.own.speed,
+            link: self.own.link,
+            is_wireless: self.own.is_wireless,
+        };
+        let side_work =
+            SideWork { piece: self.own_piece(), is_long: self.has_long_side_work(self.me) };
         Heartbeat {
             seq,
             role: self.role_now(),
@@ -109,38 +121,34 @@ impl Known {
                 && !self.own.audits.is_open
                 && !self.own.fit.is_open,
             basis: self.basis(),
-            speed: Heartbeat::mark_wireless(speeds, self.own.is_wireless),
+            speed: speeds.pack(),
             leases: self.leases.iter().take(MAX_LEASES).copied().collect(),
             progress: self.own_progress(),
             held: self.listed_checkpoints(),
             changes: self.listed_changes().into_iter().chain(self.listed_attestations()).collect(),
             batches: runs.collect(),
             scores: self.scores.values().rev().take(MAX_SCORES).copied().collect(),
-            evaluating: Heartbeat::pack_side_work(
-                self.evaluating(),
-                self.has_long_side_work(self.me),
-            ),
+            evaluating: side_work.pack(),
             kept: self.kept(),
             avoids: self.avoids(),
             audits: self.own.audits.counts,
         }
     }
 
-    /// This peer's piece of side work, or 0.
-    pub(crate) fn evaluating(&self) -> u64 {
-        self.own
-            .scoring
-            .evaluating
-            .filter(|_| !self.own.fit.is_computing)
-            .unwrap_or(self.other_side_work())
+    /// This peer's piece of side work. The fit goes before a score, and a score before an audit.
+    pub(crate) fn own_piece(&self) -> Option<Piece> {
+        match self.own.scoring.evaluating {
+            Some(epoch) if !self.own.fit.is_computing => Some(Piece::Score(epoch)),
+            _ => self.fit_or_audit(),
+        }
     }
 
-    /// The same without scores: the fit, a long random audit, or 0.
-    pub(crate) fn other_side_work(&self) -> u64 {
+    /// This peer's piece of side work, not counting scores.
+    pub(crate) fn fit_or_audit(&self) -> Option<Piece> {
         if self.own.fit.is_computing {
-            return Heartbeat::FITTING;
+            return Some(Piece::Fit);
         }
-        if self.own.audits.is_long { Heartbeat::AUDITING } else { 0 }
+        self.own.audits.is_long.then_some(Piece::Audit)
     }
 
     /// A heartbeat without the counts that change with every step.
@@ -171,21 +179,20 @@ impl Known {
         }
         let is_crowded = self.checkpoints.held_by(self.me).count() > MAX_HELD;
         let copied = if is_crowded { self.steps_for_copiers() } else { BTreeSet::new() };
-        let priority = |checkpoint: &Checkpoint| {
-            let is_table = self.plan.feedback_shard() == Some(checkpoint.shard);
-            let is_newest = newest.get(&checkpoint.shard) == Some(&checkpoint.step);
-            if is_table {
+
+        let mut held: Vec<Checkpoint> = self.checkpoints.held_by(self.me).collect();
+        held.sort_by_key(|&Checkpoint { shard, step, .. }| {
+            let priority = if self.plan.feedback_shard() == Some(shard) {
                 Priority::Table
-            } else if is_newest {
+            } else if newest.get(&shard) == Some(&step) {
                 Priority::NewestOfShard
-            } else if copied.contains(&checkpoint.step) {
+            } else if copied.contains(&step) {
                 Priority::ForCopier
             } else {
                 Priority::Older
-            }
-        };
-        let mut held: Vec<Checkpoint> = self.checkpoints.held_by(self.me).collect();
-        held.sort_by_key(|checkpoint| (priority(checkpoint), Reverse(checkpoint.step)));
+            };
+            (priority, Reverse(step))
+        });
         held.truncate(MAX_HELD);
         held.extend(self.own.fit.files.listed(self.me));
         held
@@ -359,7 +366,9 @@ mod tests {
     fn among_many_each_says_less_often_how_it_is() {
         let mut scene = Scene::new(chain(2, 40, 10));
         let among_few = scene.known.heartbeat_interval_ms();
-        (10..15).for_each(|byte| scene.meet(NodeId([byte; 32]), heartbeat()));
+        for byte in 10..15 {
+            scene.meet(NodeId([byte; 32]), heartbeat());
+        }
         assert!(scene.known.heartbeat_interval_ms() > among_few);
     }
 }

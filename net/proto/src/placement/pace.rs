@@ -30,7 +30,7 @@ pub struct Pace {
     pub link: Option<u64>,
     /// Whether it is on Wi-Fi.
     pub is_wireless: bool,
-    /// Set if it gets no branches.
+    /// Why it gets no branches; `None` if it gets some.
     pub idle: Option<Idle>,
 }
 
@@ -42,26 +42,39 @@ pub(crate) fn paces(known: &Known) -> Vec<Pace> {
         && !known.open_chapters().is_empty();
     // In a full team, a faster link would not get a peer any work either.
     let has_room = (team.members().len() as u64) < max_open_branches(known.plan());
-    let pace = |(peer, speed)| {
-        let trains = team.has(peer) || team.is_stand_in(peer, known);
-        let idle = match team.candidate(peer) {
-            _ if !is_chosen || trains || known.is_fitting(peer) => None,
-            None => Some(Idle::Late),
-            Some(_) if has_room && team.is_out_for_its_link(peer) => Some(Idle::SlowLink),
-            Some(_) => Some(Idle::NotNeeded),
-        };
-        Pace { peer, speed, link: known.link_of(peer), is_wireless: known.is_wireless(peer), idle }
-    };
-    let own = known.takes_work().then(|| (known.me(), known.own().speed));
-    own.into_iter()
-        .chain(known.workers().map(|(id, worker)| (id, worker.speed)))
-        .map(pace)
+
+    let mut speeds = Vec::from_iter(known.workers().map(|(id, worker)| (id, worker.speed)));
+    if known.takes_work() {
+        speeds.insert(0, (known.me(), known.own().speed));
+    }
+    speeds
+        .into_iter()
+        .map(|(peer, speed)| {
+            let trains = team.has(peer) || team.is_stand_in(peer, known);
+            let idle = if !is_chosen || trains || known.is_fitting(peer) {
+                None
+            } else if team.candidate(peer).is_none() {
+                Some(Idle::Late)
+            } else if has_room && team.is_out_for_its_link(peer) {
+                Some(Idle::SlowLink)
+            } else {
+                Some(Idle::NotNeeded)
+            };
+            Pace {
+                peer,
+                speed,
+                link: known.link_of(peer),
+                is_wireless: known.is_wireless(peer),
+                idle,
+            }
+        })
         .collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::message::Speeds;
     use crate::testing::{A, SPEED, Scene, heartbeat, merged};
     use crate::{Heartbeat, RunPlan};
 
@@ -72,7 +85,10 @@ mod tests {
             scene.known.expect_branch_bytes(1 << 30);
             scene.meet(
                 A,
-                Heartbeat { speed: Heartbeat::pack_speeds(SPEED / 2, Some(20)), ..heartbeat() },
+                Heartbeat {
+                    speed: Speeds { compute: SPEED / 2, link: Some(20), is_wireless: false }.pack(),
+                    ..heartbeat()
+                },
             );
             assert_eq!(paces(&scene.known)[1].idle, Some(reason));
         }

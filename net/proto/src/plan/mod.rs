@@ -2,8 +2,6 @@
 //!
 //! Rule: only integers, so that peers with the same plan get the same cells.
 
-pub(crate) mod uniform;
-
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
@@ -12,6 +10,9 @@ use crate::{Hash, ShardId, Task};
 
 /// Shards of one run, at most: bounds every table and the size of a heartbeat.
 pub const MAX_SHARDS: usize = 64;
+
+/// The parts of the last score. Two, three, four and six peers get equal shares.
+pub const SCORE_PARTS: u64 = 12;
 
 /// The rule that assigns cells to peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,7 +77,7 @@ pub struct RunPlan {
     /// Whether the topmost layer is a pseudo-layer of one shard, the *feedback shard*: it reads like
     /// any shard, is no part of the model, and its checkpoints are tables that the lowest shards read.
     pub feedback: bool,
-    /// Chapters by which those tables lag, besides one for each layer.
+    /// Chapters by which the feedback shard's tables lag, besides one for each layer.
     pub extra_lag: u16,
     /// Whether a shard emits its batches only after each chapter, recomputed with the final weights.
     pub refreshed: bool,
@@ -145,7 +146,7 @@ impl RunPlan {
         self.chapters_from(step).filter_map(|chapter| self.feedback_step(chapter))
     }
 
-    fn chapters_from(&self, step: u64) -> Range<u64> {
+    pub(crate) fn chapters_from(&self, step: u64) -> Range<u64> {
         if step < self.steps { self.chapter_of(step)..self.chapters() } else { 0..0 }
     }
 
@@ -189,6 +190,16 @@ impl RunPlan {
     /// Work of one step of `shard`, in thousands of multiply-accumulates.
     pub fn cost(&self, shard: ShardId) -> u64 {
         self.layers.get(self.layer(shard)).map_or(1, |layer| layer.step_cost.max(1))
+    }
+
+    /// The cost of each shard, bottom first.
+    pub(crate) fn costs(&self) -> impl Iterator<Item = u64> {
+        self.shards().map(|shard| self.cost(shard))
+    }
+
+    /// Work of one step of all shards, in thousands of multiply-accumulates.
+    pub(crate) fn step_cost(&self) -> u64 {
+        self.costs().sum()
     }
 
     pub(crate) fn shards_of(&self, layer: usize) -> impl ExactSizeIterator<Item = ShardId> + use<> {
@@ -330,6 +341,12 @@ impl RunPlan {
     pub fn epoch_end(&self, epoch: u64) -> u64 {
         let steps = epoch.saturating_mul(self.epoch_steps).min(self.steps);
         steps.div_ceil(self.chapter_steps).saturating_mul(self.chapter_steps).min(self.steps)
+    }
+
+    /// The part of the last score that `epoch` stands for, from 0; `None` for an ordinary epoch.
+    /// See [`State::share_last_score`](crate::State::share_last_score).
+    pub fn score_part(&self, epoch: u64) -> Option<u64> {
+        epoch.checked_sub(self.epochs().saturating_add(1)).filter(|part| *part < SCORE_PARTS)
     }
 
     /// The epochs that are over in every shard exactly at `step`: at most two, because a chapter is

@@ -1,29 +1,31 @@
 //! Scores each epoch on one peer.
+//!
+//! The last score is cut into parts, so that peers share the work for which the user waits. Part `n` travels as the score
+//! of epoch `epochs + 1 + n`, which peers without parts ignore.
+//!
+//! Rule: nobody waits for another peer's part. Each takes parts that nobody has claimed, and then repeats the claimed ones.
 
 use std::collections::BTreeSet;
 
+use super::queue::Queue;
+use super::{SCORE_ROUNDS, TimeShare};
 use crate::known::Known;
 use crate::known::own::ScoringView;
+use crate::message::Piece;
 use crate::outbox::{Outbox, Signal};
-
-use super::{
-    parts,
-    queue::Queue,
-    time_share::{SCORE_ROUNDS, TimeShare},
-};
-use crate::{Checkpoint, Hash, Message, Output, Score, Time};
+use crate::{Checkpoint, Hash, Message, Output, SCORE_PARTS, Score, Time, turn};
 
 #[derive(Debug, Default)]
 pub(crate) struct Scorer {
     /// The epoch this peer is to score, from the moment its turn comes.
     evaluating: Option<u64>,
-    /// When that turn came.
+    /// When this peer's turn to score came.
     claimed: Time,
     /// The checkpoints being scored, which are held.
     under_way: Option<Vec<Hash>>,
     time_share: TimeShare,
     is_hurried: bool,
-    /// Whether a correction has invalidated them.
+    /// Whether a correction has invalidated the checkpoints being scored.
     is_void: bool,
     /// Epochs that this peer tried to score and could not.
     unscored: BTreeSet<u64>,
@@ -38,6 +40,7 @@ impl Scorer {
             return;
         }
         self.note_scorable(known);
+
         if self.under_way.is_some() {
             self.time_share.update(self.view(known).is_behind(), known);
             if !self.is_hurried && self.time_share.takes_turns(known) {
@@ -49,6 +52,7 @@ impl Scorer {
         if self.start_part(known, out) {
             return;
         }
+
         if self.evaluating.is_none() {
             self.evaluating = self.due_epoch(known);
             self.claimed = known.now();
@@ -61,11 +65,11 @@ impl Scorer {
         if self.is_contested(epoch, known) {
             return;
         }
+
         let end = known.plan().epoch_end(epoch);
-        let mut shards = known.plan().model_shards();
         if let Some(held) = known.held_at(end) {
             self.start(epoch, &held, known, out);
-        } else if shards.any(|shard| known.checkpoints().at(shard, end).is_none()) {
+        } else if !known.has_model_at(end) {
             self.evaluating = None;
         }
     }
@@ -78,7 +82,10 @@ impl Scorer {
         if !(is_shared && is_fresh) || known.own().complete.is_some() {
             return false;
         }
-        if known.workers().any(|(id, worker)| worker.evaluating == epoch && id < known.me()) {
+        if known
+            .workers()
+            .any(|(id, worker)| worker.works_on(Piece::Score(epoch)) && id < known.me())
+        {
             self.evaluating = None;
         }
         true
@@ -86,7 +93,7 @@ impl Scorer {
 
     fn start(&mut self, epoch: u64, held: &[Checkpoint], known: &Known, out: &mut Outbox) {
         let checkpoints: Vec<Hash> = held.iter().map(|held| held.blob.hash).collect();
-        checkpoints.iter().for_each(|hash| out.hold(*hash));
+        out.hold_all(checkpoints.iter().copied());
         self.under_way = Some(checkpoints.clone());
         self.time_share = TimeShare::begin(SCORE_ROUNDS, known);
         self.time_share.update(self.view(known).is_behind(), known);
@@ -98,11 +105,15 @@ impl Scorer {
     /// Starts a part of the last score, unless an earlier epoch is due. Every peer fetches the last checkpoints.
     fn start_part(&mut self, known: &Known, out: &mut Outbox) -> bool {
         let last = known.plan().epochs();
-        let is_due = self.scorable.unleased(known).any(|epoch| epoch == last)
+        let is_due = self.scorable.unleased(known).any(|piece| piece == Piece::Score(last))
             && !self.unscored.contains(&last)
             && self.evaluating.or_else(|| self.due_epoch(known)).is_none_or(|epoch| epoch == last);
-        let next = is_due.then(|| parts::next_part(known).zip(known.held_at(known.plan().steps)));
-        let Some((part, held)) = next.flatten() else { return false };
+        if !is_due {
+            return false;
+        }
+        let Some(part) = next_part(known) else { return false };
+        let Some(held) = known.held_at(known.plan().steps) else { return false };
+
         self.evaluating = Some(part);
         self.start(part, &held, known, out);
         out.heartbeat(Vec::new());
@@ -112,31 +123,27 @@ impl Scorer {
     /// Finds the epochs without a score whose checkpoints all exist.
     fn note_scorable(&mut self, known: &Known) {
         let plan = known.plan();
-        let exist = |epoch: u64| {
-            let end = plan.epoch_end(epoch);
-            plan.model_shards().all(|shard| known.checkpoints().at(shard, end).is_some())
-        };
         // A hot path: skips the epochs that are still to come.
-        let latest =
-            |shard| known.checkpoints().latest(shard).map_or(0, |entry| entry.checkpoint.step);
-        let furthest = plan.model_shards().map(latest).min().unwrap_or(0);
+        let latest = plan.model_shards().map(|shard| known.checkpoints().latest_step(shard));
+        let furthest = latest.min().unwrap_or(0);
         let ended = (1..=plan.epochs()).take_while(|epoch| plan.epoch_end(*epoch) <= furthest);
+        let scorable = ended.filter(|&epoch| {
+            known.awaits_score(epoch) && known.has_model_at(plan.epoch_end(epoch))
         // The last score is that of the run's result, which may be the quick model.
-        let is_ready =
-            |epoch: u64| exist(epoch) && (epoch < plan.epochs() || !known.own().fit.is_missing);
-        self.scorable
-            .set(ended.filter(|epoch| known.awaits_score(*epoch) && is_ready(*epoch)), known);
+        && (epoch < plan.epochs() || !known.own().fit.is_missing)
+        });
+        self.scorable.set(scorable.map(Piece::Score), known);
     }
 
     /// The first epoch that it is this peer's turn to score.
     fn due_epoch(&self, known: &Known) -> Option<u64> {
-        self.scorable.due(known).find(|epoch| !self.unscored.contains(epoch))
+        self.scorable.due(known).map(Piece::number).find(|epoch| !self.unscored.contains(epoch))
     }
 
     /// The number of scorable epochs that nobody is scoring.
     fn waiting(&self, known: &Known) -> usize {
-        let mine = self.evaluating.filter(|_| self.under_way.is_some());
-        self.scorable.unleased(known).filter(|epoch| mine != Some(*epoch)).count()
+        let mine = if self.under_way.is_some() { self.evaluating } else { None };
+        self.scorable.unleased(known).filter(|piece| mine != Some(piece.number())).count()
     }
 
     /// The scorer has answered; without samples when it could not do it.
@@ -157,7 +164,7 @@ impl Scorer {
         out.broadcast(Message::Score(score));
     }
 
-    /// After a correction, the current score may be false and is repeated.
+    /// Voids the current score after a correction, because it may be false.
     pub(crate) fn roll_back(&mut self) {
         self.is_void = self.under_way.is_some();
         self.unscored.clear();
@@ -182,12 +189,49 @@ impl Scorer {
     }
 }
 
+/// The part that this peer scores next, as an epoch; `None` if it scores whole epochs only.
+pub(super) fn next_part(known: &Known) -> Option<u64> {
+    let done = known.score_parts()?;
+    let last = known.plan().epochs();
+    let peers = known.workers().count() as u64 + 1;
+    if peers == 1 && done.is_empty() {
+        return None;
+    }
+
+    let missing = (0..SCORE_PARTS).filter(|part| !done.contains_key(part));
+    let missing = missing.map(|part| last + 1 + part);
+    let claimed_speed = |epoch: &u64| {
+        let claimants = known.workers().filter(|(_, worker)| worker.works_on(Piece::Score(*epoch)));
+        claimants.map(|(_, worker)| worker.speed).max()
+    };
+    let free: Vec<u64> = missing.clone().filter(|epoch| claimed_speed(epoch).is_none()).collect();
+
+    // Unlike speeds, keys give all peers the same order.
+    let place = turn::place(known.me(), known.workers().map(|(id, _)| id));
+    // Equal peers choose at the same moment, before they hear of each other's choice, so each has a fixed share.
+    let own = free.iter().find(|epoch| (*epoch - last - 1) * peers / SCORE_PARTS == place);
+    let spare = free.get((place * free.len() as u64 / peers) as usize);
+    own.or(spare).copied().or_else(|| missing.min_by_key(claimed_speed))
+}
+
+/// The score of `epoch` that these parts add up to.
+pub(crate) fn total<'a>(epoch: u64, parts: impl Iterator<Item = &'a Score>) -> Score {
+    let none = Score { epoch, samples: 0, softmax_correct: 0, other_correct: 0 };
+    parts.fold(none, |sum, part| Score {
+        epoch,
+        samples: sum.samples.saturating_add(part.samples),
+        softmax_correct: sum.softmax_correct.saturating_add(part.softmax_correct),
+        other_correct: sum.other_correct.saturating_add(part.other_correct),
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::RunPlan;
     use crate::side_work::queue::LEASE_TURNS;
     use crate::testing::{A, B, SPEED, Scene, chain, checkpoint, heartbeat, score};
-    use crate::{Checkpoint, Config, Heartbeat, Role, RunPlan};
+    use crate::{Config, Heartbeat, Notice, Role};
 
     const SCORE_MS: u64 = 30_000;
 
@@ -387,5 +431,27 @@ mod tests {
         scene.hear(A, slow());
         assert_eq!(asked(&mut scene, &mut scoring), Some(2));
         assert!(hurries(&mut scene, &mut scoring), "so is the next one");
+    }
+
+    #[test]
+    fn a_peer_does_the_free_parts_and_then_that_of_the_slowest_claimant() {
+        let mut scene = Scene::with(Role::Worker, chain(2, 40, 10), Config::default());
+        let last = scene.known.plan().epochs();
+        scene.known.share_last_score();
+        assert_eq!(next_part(&scene.known), None, "alone");
+        scene.meet(A, Heartbeat { evaluating: last + 1, speed: 9, ..heartbeat() });
+        scene.meet(B, Heartbeat { evaluating: last + 6, speed: 2, ..heartbeat() });
+        let mut order = Vec::new();
+        scene.out.drain();
+        while let Some(epoch) = next_part(&scene.known) {
+            assert!(scene.known.scores().is_empty());
+            order.push(scene.known.plan().score_part(epoch).unwrap());
+            scene.known.learn_score(Score { samples: 0, ..score(epoch) }, &mut scene.out);
+            scene.known.learn_score(score(epoch), &mut scene.out);
+            scene.known.learn_score(Score { samples: 99, ..score(epoch) }, &mut scene.out);
+        }
+        assert_eq!(order[10..], [5, 0]);
+        let all = Score { epoch: last, samples: 120, softmax_correct: 84, other_correct: 96 };
+        assert_eq!(scene.out.drain().0, [Output::Notify(Notice::Score(all))]);
     }
 }

@@ -50,7 +50,7 @@ impl Direct {
         self.queue(peer).is_some()
     }
 
-    /// That of the newest connection, which is the one that stays after a move to another link.
+    /// The queue of the newest connection, which is the one that stays after a move to another link.
     fn queue(&self, to: &PeerId) -> Option<&mpsc::Sender<Frame>> {
         self.queues.get(to)?.iter().map(|(_, queue)| queue).rfind(|queue| !queue.is_closed())
     }
@@ -189,7 +189,9 @@ async fn write(
     let mut frames = Vec::new();
     while queue.recv_many(&mut frames, MAX_JOINED).await > 0 {
         let mut bytes = Vec::new();
-        frames.drain(..).for_each(|frame| frame.append_to(&mut bytes));
+        for frame in frames.drain(..) {
+            frame.append_to(&mut bytes);
+        }
         stream.write_all(&bytes).await?;
         stream.flush().await?;
     }

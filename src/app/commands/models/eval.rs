@@ -20,6 +20,7 @@ use crate::{
         },
     },
     data::{Data, Reading, Remark, Source, counted, listed_names},
+    env::Env,
     events::{
         Event, Stage,
         progress::{JobProgress, Progress},
@@ -64,7 +65,7 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     require_backbone_of_file(&model)?;
     let mut sink = JobProgress::new(view::for_command(args.json, false)).after_a_second();
     let data = {
-        let mut work = Compute::for_spec(env, &model.spec, &mut sink);
+        let mut work = Compute::for_spec(Env::process(), &model.spec, &mut sink);
         following_changes(&mut work, &request.source, |work| {
             read_unseen(work, &model.spec, &request, args.test_share)
         })?
@@ -74,7 +75,12 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     let mismatch = |error| CommandError::Usage(format!("--data {}: {error}", args.data));
     if !model.spec.target().is_class() {
         let measured = model
-            .measure(&data, &pool, &mut Progress::new(&mut sink).watch(Stage::Evaluate))
+            .measure(
+                Env::process(),
+                &data,
+                &pool,
+                &mut Progress::new(Env::process(), &mut sink).follow(Stage::Evaluate),
+            )
             .map_err(mismatch)?;
         data.check().map_err(|error| CommandError::Failed(error.to_string()))?;
         drop(sink);
@@ -83,7 +89,13 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     }
     let labels = known_labels_in(&model.spec, &data).map_err(mismatch)?;
     let judged = model
-        .results(&data, &labels, &pool, &mut Progress::new(&mut sink).watch(Stage::Evaluate))
+        .results(
+            Env::process(),
+            &data,
+            &labels,
+            &pool,
+            &mut Progress::new(Env::process(), &mut sink).follow(Stage::Evaluate),
+        )
         .map_err(mismatch)?;
     data.check().map_err(|error| CommandError::Failed(error.to_string()))?;
     // Flushes the progress notes before the result.
@@ -101,7 +113,9 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
         report(&model, &data, &judged, unknown, args.json);
     }
     if !args.json {
-        columns::importance(&model, &data, &pool).iter().for_each(|text| line(text));
+        columns::importance(Env::process(), &model, &data, &pool)
+            .iter()
+            .for_each(|text| line(text));
     }
     let names = model.spec.form.names(model.spec.network.classes);
     if let Some(path) = &args.confusion {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::{
     app::{commands::shared::error::CommandError, view},
     data::{Data, Reading, counted, memory},
+    env::Env,
     events::EventSink,
     model::{
         Model, WrongAnswer,
@@ -55,7 +56,7 @@ pub(super) fn on_training_photos(
     }
     let request = request.with_reading(Reading { test_only: false, ..request.reading.clone() });
     let spec = &model.spec;
-    let mut work = Compute::for_spec(env, spec, &mut sink);
+    let mut work = Compute::for_spec(Env::process(), spec, &mut sink);
     let source = &request.source;
     let data = match (spec.form.backbone(), spec.form.frame()) {
         (Some(_), _) => surviving_changes(&mut work, source, |work| samples_of(work, spec, &request))?,
@@ -76,7 +77,7 @@ pub(super) fn on_training_photos(
     memory::require(data.sample_count() as u64 * photo_bytes as u64)
         .map_err(|error| CommandError::Failed(error.to_string()))?;
     let mut judged = Vec::new();
-    for fold in judge_folds::<CommandError>(&data, &folds, &mut sink) {
+    for fold in judge_folds::<CommandError>(Env::process(), &data, &folds, &mut sink) {
         judged.extend(fold?);
     }
     // Clears the progress before the notes.

@@ -13,7 +13,8 @@ use super::{
 };
 use crate::{
     backbone::FeaturesError,
-    data::{DataError, PredictionInput, PredictionRecord},
+    data::{PredictionInput, PredictionRecord},
+    env::Env,
     model::{AnswerForm, Model, PredictError, Prediction, RowAnswers, UNLIKE},
     project::Project,
     system::pool::Pool,
@@ -22,7 +23,7 @@ use crate::{
 
 /// What errors call the body of a request.
 const NAME: &str = "this file";
-/// The answers for a table that the page lists. Its file has all.
+/// How many of a table's answers the page lists. The CSV file has all.
 const SHOWN_ROWS: usize = 100;
 
 fn unusable(error: PredictError) -> PageError {
@@ -49,7 +50,7 @@ pub(super) fn for_photo(model: &Model, file: &[u8]) -> Result<Value, PageError> 
     Ok(photo_in_json(model, &model.predict_encoded(NAME, file).map_err(unusable)?))
 }
 
-/// Also sorts the photo into the folders of an upload.
+/// Answers for a photo, and sorts it into the folders of an upload.
 pub(super) fn for_sorted_photo(
     session: &Session,
     model: &Model,
@@ -64,7 +65,7 @@ pub(super) fn for_sorted_photo(
     Ok(answer)
 }
 
-/// The readers need a file. It lasts as long as its folder.
+/// Writes a table to a temporary file, because the readers need one. The file lasts as long as its folder.
 fn as_file(session: &Session, table: &[u8]) -> Result<(TempDir, PathBuf), PageError> {
     let folder = tempfile::tempdir_in(session.scratch()).map_err(failed)?;
     let file = folder.path().join("row.csv");
@@ -72,18 +73,19 @@ fn as_file(session: &Session, table: &[u8]) -> Result<(TempDir, PathBuf), PageEr
     Ok((folder, file))
 }
 
-/// `table` has one row.
+/// Answers for a `table` of one row.
 pub(super) fn for_row(session: &Session, model: &Model, table: &[u8]) -> Result<Value, PageError> {
     let (_folder, file) = as_file(session, table)?;
     let mut first = None;
     let answered = PredictionInput::open(&file, &model.spec.form.table, &model.spec.hints())?
         .each_block(|block| {
             if first.is_none() && block.samples().count() > 0 {
-                first = Some(model.answer_block(block, &Pool::new(1))?);
+                first = Some(model.answer_block(Env::process(), block, &Pool::new(1))?);
             }
             Ok::<_, FeaturesError>(())
         });
     answered.map_err(|error| unusable(error.into()))?;
+
     let Some(first) = first else { return refused("fill in a field") };
     Ok(in_json(
         model,
@@ -101,26 +103,28 @@ pub(super) fn for_table(
     let (_folder, file) = as_file(session, table)?;
     let hints = model.spec.hints();
     // The user has never seen the name of the copy.
-    let renamed =
-        |error: DataError| PageError::Usage(error.to_string().replace(&shown_path(&file), NAME));
-    let input = PredictionInput::open(&file, &model.spec.form.table, &hints).map_err(renamed)?;
+    let input = PredictionInput::open(&file, &model.spec.form.table, &hints)
+        .map_err(|error| PageError::Usage(error.to_string().replace(&shown_path(&file), NAME)))?;
+
     let form = AnswerForm::new(&model.spec, None);
     let columns = form.columns();
     let pool = Pool::new(Pool::default_threads(1));
     let mut csv = input.answered_header(&columns);
     let mut shown = Vec::new();
     let answered = input.each_block(|block| {
-        let RowAnswers { probabilities: outputs, notes } = model.answer_block(block, &pool)?;
-        let in_words = |PredictionRecord { line, sample, .. }| match sample {
-            Ok(row) => json!({ "line": line, "words": form.in_words(outputs.row(row)), "note": notes[row] }),
-            Err(reason) => json!({ "line": line, "words": null, "note": reason }),
-        };
-        shown.extend(block.records().take(SHOWN_ROWS - shown.len()).map(in_words));
+        let RowAnswers { probabilities: outputs, notes } = model.answer_block(Env::process(), block, &pool)?;
+        for PredictionRecord { line, sample, .. } in block.records().take(SHOWN_ROWS - shown.len()) {
+            shown.push(match sample {
+                Ok(row) => json!({ "line": line, "words": form.in_words(outputs.row(row)), "note": notes[row] }),
+                Err(reason) => json!({ "line": line, "words": null, "note": reason }),
+            });
+        }
         let cells = outputs.rows().into_iter().map(|row| form.cells(row, input.has_decimal_commas()));
         csv.extend(block.answered(columns.len(), cells));
         Ok::<_, FeaturesError>(())
     });
     answered.map_err(|error| unusable(error.into()))?;
+
     Ok(
         json!({ "count": input.count(), "rows": shown, "remarks": input.remarks(), "csv": String::from_utf8_lossy(&csv) }),
     )

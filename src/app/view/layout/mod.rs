@@ -1,4 +1,4 @@
-//! The layout for terminals: labelled lines and tables.
+//! The layout for terminals: labelled lines, progress bars and tables.
 //!
 //! Rule: it escapes what it is given. Pipes never get its output, because scripts read theirs.
 
@@ -87,10 +87,11 @@ impl StatusLine {
     /// Paths, addresses and `commands` stay whole, so that they can be copied.
     fn render_with(&self, style: Style, columns: usize) -> String {
         let text = escaped(&self.text);
-        let glue = |(index, part): (usize, &str)| {
+        let parts = text.split('`').enumerate().map(|(index, part)| {
             if index % 2 == 1 { part.replace(' ', NO_BREAK_SPACE) } else { part.to_owned() }
-        };
-        let glued = Vec::from_iter(text.split('`').enumerate().map(glue)).join("`");
+        });
+        let glued = Vec::from_iter(parts).join("`");
+
         let options = Options::new(columns.saturating_sub(MARGIN))
             .break_words(false)
             .word_splitter(WordSplitter::NoHyphenation);
@@ -100,10 +101,8 @@ impl StatusLine {
     }
 }
 
-// FOLDED: The progress bar.
-
 /// Columns of the bar in a progress line. A narrow terminal gives it a quarter of its own.
-const WIDTH: usize = 20;
+const BAR_WIDTH: usize = 20;
 
 pub(crate) fn bar(percent: u64, width: usize) -> String {
     let filled = percent.min(100) as usize * width / 100;
@@ -121,7 +120,7 @@ pub(crate) fn progress_line(
     figures: &[String],
     columns: usize,
 ) -> String {
-    let bar = bar(percent, WIDTH.min(columns / 4));
+    let bar = bar(percent, BAR_WIDTH.min(columns / 4));
     let mut text = format!("{bar} {percent:3} %");
     for figure in figures {
         if MARGIN + measure_text_width(&text) + GAP + measure_text_width(figure) < columns {

@@ -1,12 +1,9 @@
 //! A table's inputs in a manifest and in a spec, for `#[serde(with)]`. The many of a text are one entry.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{
-    Column,
-    texts::{MAX_FEATURES, MAX_NAME_BYTES, MAX_TEXT_COLUMNS, numbers_in},
-};
+use super::{Column, MAX_FEATURES, MAX_NAME_BYTES, MAX_TEXT_COLUMNS, numbers_in};
 
 #[derive(Serialize, Deserialize)]
 #[serde(untagged, deny_unknown_fields)]
@@ -26,23 +23,27 @@ pub(crate) fn max_len(inputs: &[Column]) -> usize {
     serde_json::to_vec(inputs).map_or(0, |json| json.len()) + of_texts
 }
 
-/// Writes them.
+/// Writes a table's inputs.
 pub fn serialize<S: Serializer>(inputs: &[Column], to: S) -> Result<S::Ok, S::Error> {
-    let of_text = |column: &[Column]| {
+    let mut entries =
+        Vec::from_iter(Column::before_texts(inputs).iter().cloned().map(Entry::Input));
+    for column in Column::texts(inputs) {
         let means = column.iter().flat_map(|input| (input.mean as i16).to_le_bytes());
-        Entry::Text {
+        entries.push(Entry::Text {
             name: column[0].name.clone(),
             deviation: column[0].deviation,
             means: STANDARD.encode(Vec::from_iter(means)),
-        }
-    };
-    let others = Column::before_texts(inputs).iter().cloned().map(Entry::Input);
-    Vec::from_iter(others.chain(Column::texts(inputs).map(of_text))).serialize(to)
+        });
+    }
+    entries.serialize(to)
 }
 
-/// Reads untrusted ones.
+fn malformed<E: serde::de::Error>() -> E {
+    E::custom("the inputs of a text column are malformed")
+}
+
+/// Reads untrusted inputs.
 pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Column>, D::Error> {
-    let malformed = || D::Error::custom("the inputs of a text column are malformed");
     let mut inputs = Vec::new();
     let mut names = Vec::new();
     for entry in Vec::deserialize(from)? {

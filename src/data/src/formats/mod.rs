@@ -1,19 +1,21 @@
 //! The reader of each file format, and the dispatch to them.
 
 mod cifar10;
-pub(crate) mod csv;
 pub(crate) mod folder;
 pub(crate) mod gunzip;
 mod idx;
 mod input;
 mod mnist;
 mod npz;
+mod numeral;
 pub(crate) mod parquet;
-pub(crate) mod png_writer;
+pub(crate) mod spreadsheet;
+pub(crate) mod table;
 pub(crate) mod tree;
 pub(crate) mod zip_archive;
 
 use crate::{
+    cancelled::TryWatch,
     error::{DataError, unreadable},
     set::Data,
     source::{
@@ -64,23 +66,27 @@ impl Source {
         hints: &Hints,
         watch: &mut Watch<'_>,
     ) -> Result<Data, DataError> {
-        self.read_in(&Workspace::default(), reading, hints, watch)
+        self.read_in(&Workspace::default(), reading, hints, &mut |done, of| {
+            watch(done, of);
+            Ok(())
+        })
     }
 
-    /// As [`Source::read_with`], in a workspace of the caller.
+    /// As [`Source::read_with`], in a workspace of the caller. The first error of `watch` ends the reading, with
+    /// an error that [`DataError::is_cancelled`]. What was decoded stays in the workspace.
     #[doc(hidden)]
     pub fn read_in(
         &self,
         workspace: &Workspace,
         reading: &Reading,
         hints: &Hints,
-
-        watch: &mut Watch<'_>,
+        watch: &mut TryWatch<'_>,
     ) -> Result<Data, DataError> {
         reading.check()?;
         if reading.image_size.is_some() && !matches!(self, Self::Folder { .. }) {
             return Err(DataError::Resized);
         }
+
         self.check_task(hints)?;
         let trains_on_all = reading.share() == 0.0;
         let data = match self {
@@ -95,33 +101,32 @@ impl Source {
             Self::Folder { path } => folder::read(path, reading, hints, workspace, watch),
             Self::Npz { file } => npz::open(file, reading),
             Self::Csv { path, label } => {
-                csv::open(path, label.as_deref(), reading, hints, workspace, watch)
+                table::open(path, label.as_deref(), reading, hints, workspace, watch)
             }
         }
         .map_err(DataError::or_pointer)?;
+
         let data = if trains_on_all && data.shape().test > 0 {
             data.without_test_split().map_err(unreadable(self.to_string().as_ref()))?
         } else {
             data
         };
-        let remark = data.constant_target_remark().filter(|_| !reading.test_only);
+        let remark = if reading.test_only { None } else { data.constant_target_remark() };
         Ok(data.with_remark(remark))
     }
 
     /// Only tables and lists of files can have other targets than classes.
     fn check_task(&self, hints: &Hints) -> Result<(), DataError> {
-        let has_only_classes = !matches!(self, Self::Folder { .. } | Self::Csv { .. });
-        let Some(task) =
-            hints.named_task().filter(|task| has_only_classes && !task.is_classification())
-        else {
+        let task = hints.named_task().unwrap_or_default();
+        if task.is_classification() || matches!(self, Self::Folder { .. } | Self::Csv { .. }) {
             return Ok(());
-        };
+        }
         let reason = format!(
             "it has one class for each sample; leave out --task {}, or give a table, or photos or texts with a \
              list of their targets",
             task.name()
         );
-        Err(DataError::Table { file: self.to_string().into(), place: String::new(), reason })
+        Err(DataError::refused(self.to_string().as_ref(), reason))
     }
 }
 

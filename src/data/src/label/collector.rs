@@ -87,8 +87,10 @@ impl SampleTarget {
 
     /// The inverse of [`SampleTarget::to_cell`].
     pub(crate) fn from_cell(cell: &str) -> Self {
-        let labels = |_| Self::Labels(serde_json::from_str(cell).unwrap_or_default());
-        cell.parse().map_or_else(labels, Self::Number)
+        match cell.parse() {
+            Ok(number) => Self::Number(number),
+            Err(_) => Self::Labels(serde_json::from_str(cell).unwrap_or_default()),
+        }
     }
 }
 
@@ -98,7 +100,7 @@ pub(crate) struct Collector {
     numbers: Vec<f64>,
     /// The labels, numbered as they first came.
     names: BTreeMap<String, u16>,
-    /// Those of all samples, and where each sample's end.
+    /// The labels of all samples, and where each sample's end.
     labels: Vec<u16>,
     ends: Vec<usize>,
 }
@@ -113,7 +115,9 @@ impl Collector {
             ends: Vec::new(),
         };
         if let TargetForm::Flags(names) = form {
-            names.iter().try_for_each(|name| all.number_of(composed(name)).map(drop))?;
+            for name in names {
+                all.number_of(composed(name))?;
+            }
         }
         Ok(all)
     }
@@ -164,6 +168,7 @@ impl Collector {
                 "the targets take more than {most} GiB; use fewer samples or labels"
             ));
         }
+
         // The splits get a copy.
         require(2 * bytes)?;
         if self.task == Task::Regression {
@@ -173,22 +178,24 @@ impl Collector {
         if self.labels.is_empty() {
             return Err(format!("no sample has a label; fill some in, or {OTHER_COLUMN}"));
         }
-        let is_fraction =
-            |name: &String| name.parse().is_ok_and(|number: f64| number.fract() > 0.0);
+
+        let fractions = self
+            .names
+            .keys()
+            .filter(|name| name.parse().is_ok_and(|number: f64| number.fract() > 0.0));
         let are_single = self.ends.windows(2).all(|ends| ends[1] - ends[0] <= 1);
-        if !test_only
-            && are_single
-            && self.names.keys().filter(|name| is_fraction(name)).count() * 2 > self.names.len()
-        {
+        if !test_only && are_single && fractions.count() * 2 > self.names.len() {
             return Err(format!(
                 "the labels are fractions; learn them as a number (--task regression), or {OTHER_COLUMN}"
             ));
         }
+
         let sorted = self.sorted_names();
         let mut places = vec![0; sorted.len()];
         for (place, name) in sorted.iter().enumerate() {
             places[usize::from(self.names[name])] = place;
         }
+
         let starts = [&0].into_iter().chain(&self.ends);
         let sets = starts.zip(&self.ends).map(|(start, end)| {
             self.labels[*start..*end].iter().map(|label| places[usize::from(*label)])
@@ -206,8 +213,8 @@ impl Collector {
                 "the number is always {first}, so there is nothing to learn; {OTHER_COLUMN}"
             ));
         }
-        let is_beyond = |number: &&f64| number.abs() > MAX_MAGNITUDE;
-        let are_huge = self.numbers.iter().filter(is_beyond).count() * 2 > self.numbers.len();
+        let huge = self.numbers.iter().filter(|number| number.abs() > MAX_MAGNITUDE).count();
+        let are_huge = huge * 2 > self.numbers.len();
         let are_tiny = self.numbers.iter().all(|number| number.abs() < 1.0 / MAX_MAGNITUDE);
         if !test_only && (are_huge || are_tiny) {
             return Err("the numbers are too large or too small to learn; use another unit, or their logarithm".to_owned());

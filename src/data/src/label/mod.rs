@@ -2,12 +2,11 @@
 
 pub(crate) mod collector;
 pub(crate) mod columns;
-pub(crate) mod headers;
 pub(crate) mod joined;
 pub(crate) mod names;
 pub(crate) mod splits;
 pub(crate) mod targets;
-pub(crate) mod word_vote;
+pub(crate) mod vocabulary;
 
 /// The number of a class, from 0.
 pub type Label = u16;

@@ -33,10 +33,15 @@ const JOINTS: [char; 7] = ['#', '|', ';', ',', '+', '/', ' '];
 
 /// The cells that mean "no label" beside these training labels. In a scale such as -1, 0 and 1, each is a class.
 pub(crate) fn unlabelled_marks(labels: &BTreeSet<&str>, hints: &Hints) -> Vec<&'static str> {
-    let number = |label: &str| label.strip_suffix(".0").unwrap_or(label).parse::<i64>().ok();
-    let numbers = BTreeSet::from_iter(labels.iter().filter_map(|label| number(label)));
-    let known = BTreeSet::from_iter(hints.classes.iter().filter_map(|class| number(class)));
-    let is_class = |mark: i64| {
+    if !hints.behaviour().finds_unlabelled {
+        return Vec::new();
+    }
+
+    let numbers = BTreeSet::from_iter(labels.iter().filter_map(|label| whole_number(label)));
+    let known = BTreeSet::from_iter(hints.classes.iter().filter_map(|class| whole_number(class)));
+    let mut marks = Vec::new();
+    for text in MARKS {
+        let Some(mark) = whole_number(text) else { continue };
         let others = Vec::from_iter(numbers.iter().copied().filter(|other| *other != mark));
         let stands_apart = match others[..] {
             [] => labels.len() != 2,
@@ -45,13 +50,17 @@ pub(crate) fn unlabelled_marks(labels: &BTreeSet<&str>, hints: &Hints) -> Vec<&'
             }
             _ => false,
         };
-        known.contains(&mark)
-            || numbers.contains(&mark) && (hints.insists_on_classes() || !stands_apart)
-    };
-    MARKS
-        .into_iter()
-        .filter(|mark| hints.is_current() && !number(mark).is_some_and(is_class))
-        .collect()
+        let is_class = known.contains(&mark)
+            || (numbers.contains(&mark) && (hints.insists_on_classes() || !stands_apart));
+        if !is_class {
+            marks.push(text);
+        }
+    }
+    marks
+}
+
+fn whole_number(label: &str) -> Option<i64> {
+    label.strip_suffix(".0").unwrap_or(label).parse().ok()
 }
 
 /// Remarks on classes that probably are none of their own.
@@ -134,6 +143,7 @@ pub(crate) fn quantity_refusal(column: &str, labels: &BTreeMap<String, usize>) -
     if count <= MANY_LABELS || is_named(CLASS_WORDS) {
         return None;
     }
+
     let refusal = |range: &str| {
         format!(
             "its {count} different numbers{range} look like a quantity; learn it as a number \
@@ -144,6 +154,7 @@ pub(crate) fn quantity_refusal(column: &str, labels: &BTreeMap<String, usize>) -
         let labels: Vec<&str> = labels.keys().map(String::as_str).collect();
         return (is_named(QUANTITY_WORDS) && are_amounts(&labels)).then(|| refusal(""));
     };
+
     let least = *numbers.iter().min()?;
     let most = *numbers.iter().max()?;
     let samples: usize = labels.values().sum();

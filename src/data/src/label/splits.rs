@@ -23,29 +23,31 @@ pub(crate) enum Split {
 
 impl Split {
     pub(crate) fn of(name: &str) -> Option<Self> {
-        let split = |word: &String| match without_container(word) {
+        let words = words(name);
+        let splits = words.iter().filter_map(|word| match without_container(word) {
             word if word == "trainval" || TRAIN_NAMES.contains(&word) => Some(Self::Train),
             word if word == "evaluation" || TEST_NAMES.contains(&word) => {
                 Some(if word.starts_with("test") { Self::Test } else { Self::Validation })
             }
             _ => None,
-        };
-        words(name).iter().filter_map(split).min()
+        });
+        splits.min()
     }
 }
 
 /// `train` of `traindata` or `testimages`.
 fn without_container(word: &str) -> &str {
-    let is_followed =
-        |start: &&str| word.strip_prefix(start).is_some_and(|rest| has_word(CONTAINERS, rest));
-    TRAIN_NAMES.into_iter().chain(TEST_NAMES).find(is_followed).unwrap_or(word)
+    let mut starts = TRAIN_NAMES.into_iter().chain(TEST_NAMES);
+    starts
+        .find(|start| word.strip_prefix(start).is_some_and(|rest| has_word(CONTAINERS, rest)))
+        .unwrap_or(word)
 }
 
 /// Whether a folder's name says nothing about the class of its images.
 pub(crate) fn is_container(name: &str) -> bool {
     let words = words(name);
     Split::of(name).is_some()
-        || !words.is_empty() && words.iter().all(|word| has_word(CONTAINERS, word))
+        || (!words.is_empty() && words.iter().all(|word| has_word(CONTAINERS, word)))
 }
 
 /// Words in the name of a column of splits, and those that other columns may have too.
@@ -72,14 +74,11 @@ impl SplitColumn {
     /// The column of a list that is named as one of splits.
     pub(crate) fn by_name(table: &Cells<'_>) -> Option<Self> {
         (0..table.header().len()).map(|index| Self::new(table, index)).find(|column| {
-            let named = || table.column(column.index).filter_map(|cell| column.split(cell)).count();
-            match column.flagged.is_some() || column.is_named(table, NAMES) {
-                true => named() > 0,
-                false => {
-                    column.is_named(table, VAGUE_NAMES)
-                        && named() >= table.rows().div_ceil(2).max(1)
-                }
+            let mut named = table.column(column.index).filter_map(|cell| column.split(cell));
+            if column.flagged.is_some() || column.is_named(table, NAMES) {
+                return named.next().is_some();
             }
+            column.is_named(table, VAGUE_NAMES) && named.count() >= table.rows().div_ceil(2).max(1)
         })
     }
 
@@ -87,17 +86,19 @@ impl SplitColumn {
     pub(crate) fn by_cells(table: &Cells<'_>, index: usize) -> Option<Self> {
         let column = Self::new(table, index);
         let split =
-            |cell: &str| column.split(Some(cell).filter(|cell| cell.len() <= MAX_NAME_BYTES)?);
+            |cell: &str| if cell.len() <= MAX_NAME_BYTES { column.split(cell) } else { None };
         let is_named = column.is_named(table, SURE_NAMES);
-        let is_odd = |cell: &&str| split(cell).is_none() && !(is_named && cell.is_empty());
-        let mut odd = table.some_rows().map(|row| table.cell(row, index)).filter(is_odd);
+        let mut odd = table
+            .some_rows()
+            .map(|row| table.cell(row, index))
+            .filter(|cell| split(cell).is_none() && !(is_named && cell.is_empty()));
         if odd.nth(table.some_rows().count() / ONE_IN).is_some() {
             return None;
         }
         let splits =
             Vec::from_iter(table.some_rows().filter_map(|row| split(table.cell(row, index))));
         let trained = splits.iter().filter(|split| **split == Split::Train).count();
-        (is_named || trained * 2 >= splits.len() && trained < splits.len()).then_some(column)
+        (is_named || (trained * 2 >= splits.len() && trained < splits.len())).then_some(column)
     }
 
     fn new(table: &Cells<'_>, index: usize) -> Self {
@@ -141,15 +142,15 @@ impl SplitColumn {
             .iter()
             .filter(|row| self.split(table.cell(**row, self.index)).is_none())
             .collect();
-        match odd.first().filter(|_| odd.len() * ONE_IN > labelled.len()) {
-            None => Ok(()),
-            Some(row) => Err(format!(
-                "has {} cells such as `{:.40}` in `{}`, which name no split; write {} in each, or remove the column",
-                odd.len(),
-                shown(table.cell(**row, self.index)),
-                shown(&table.header()[self.index]),
-                if self.flagged.is_some() { "0 or 1" } else { "train or test" },
-            )),
+        if odd.len() * ONE_IN <= labelled.len() {
+            return Ok(());
         }
+        Err(format!(
+            "has {} cells such as `{:.40}` in `{}`, which name no split; write {} in each, or remove the column",
+            odd.len(),
+            shown(table.cell(*odd[0], self.index)),
+            shown(&table.header()[self.index]),
+            if self.flagged.is_some() { "0 or 1" } else { "train or test" }
+        ))
     }
 }

@@ -51,7 +51,7 @@ pub struct Tones {
 }
 
 impl Tones {
-    /// Those of 16-bit images that use so many bits.
+    /// The tones of 16-bit images that use so many bits.
     pub fn of_bits(bits: u8) -> Self {
         Self { bits: Some(bits), ..Self::default() }
     }
@@ -131,8 +131,10 @@ impl Seen {
 
     /// The tones that show these images.
     pub(crate) fn tones(&self) -> Tones {
-        let needed = |peak: u16| (16 - peak.leading_zeros() as u8).next_multiple_of(2).max(8);
-        let bits = self.peak.map_or(16, needed);
+        let bits = match self.peak {
+            Some(peak) => (16 - peak.leading_zeros() as u8).next_multiple_of(2).max(8),
+            None => 16,
+        };
         let window = self.spans.and_then(|(stored, wide)| {
             let in_range = |value: f64| value.clamp(0.0, f64::from(u16::MAX));
             let kept = in_range(wide.high) - in_range(wide.low);
@@ -142,12 +144,13 @@ impl Seen {
             let is_needed = shades < MIN_SHADES || kept < MIN_KEPT * (wide.high - wide.low);
             (is_sound && is_needed).then_some(window)
         });
+
         // Grey shows both light and dark drawings.
         let are_all_light = (self.transparent - self.light) * FEW < self.transparent;
         let ground =
             (self.light * FEW > self.transparent).then_some(if are_all_light { 0 } else { 128 });
         Tones {
-            bits: Some(bits).filter(|bits| *bits < 16 && window.is_none()),
+            bits: (bits < 16 && window.is_none()).then_some(bits),
             window,
             ground,
             fast_decode: false,
@@ -190,8 +193,9 @@ impl Converter {
             (Span { low, high }, Span { low: low * to_wide, high: high * to_wide })
         });
         let shift = self.tones.bits().clamp(8, 16) - 8;
+
         // The casts saturate.
-        let byte = |(value, channel): (f64, usize)| {
+        let bytes = values.map(|(value, channel)| {
             let wide = (value * to_wide) as u16;
             if channel >= colours {
                 return (wide >> 8) as u8;
@@ -205,8 +209,8 @@ impl Converter {
                 }
                 None => u8::try_from(wide >> shift).unwrap_or(u8::MAX),
             }
-        };
-        values.map(byte).collect()
+        });
+        bytes.collect()
     }
 
     /// The pixels as they look on the ground, without their alpha channel.
@@ -227,6 +231,7 @@ impl Converter {
                 all.push(((inked + ground * (opaque - alpha) + 127) / opaque) as u8);
             }
         }
+
         if clear_pixels * FEW * channels > all.len() {
             self.seen.transparent = 1;
             self.seen.light = usize::from(contrast_on_black > LIGHTER * contrast_on_white);

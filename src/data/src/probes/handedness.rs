@@ -2,8 +2,6 @@
 //!
 //! That takes two handed classes. A class is handed if its images share an asymmetry.
 
-use std::ops::Range;
-
 use crate::shape::{Dims, spans};
 
 /// Resolutions at which local patterns are counted, to find a shape at any position.
@@ -21,9 +19,11 @@ pub(super) fn matters(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
     let least = if classes.len() > 20 { 90 } else { 75 };
     // Each kind of feature is judged alone, or the noise of one would drown another.
     [by_position, by_patterns, by_edges].into_iter().any(|asymmetry| {
-        let asymmetries =
-            |class: &[&[u8]]| class.iter().map(|image| asymmetry(dims, image)).collect::<Vec<_>>();
-        classes.iter().filter(|class| is_handed(&asymmetries(class), least)).take(2).count() == 2
+        let handed = classes.iter().filter(|class| {
+            let asymmetries = Vec::from_iter(class.iter().map(|image| asymmetry(dims, image)));
+            is_handed(&asymmetries, least)
+        });
+        handed.take(2).count() == 2
     })
 }
 
@@ -64,13 +64,16 @@ fn by_patterns(dims: Dims, image: &[u8]) -> Asymmetry {
         let rows = side.min(dims.height);
         let columns = side.min(dims.columns);
         let counts = patterns(&dims.grey(image, rows, columns), rows, columns);
-        let mirrored =
-            |pattern: usize| pattern & 0o222 | (pattern & 0o111) << 2 | (pattern & 0o444) >> 2;
         signs.extend(
             (0..counts.len()).map(|pattern| (counts[pattern] - counts[mirrored(pattern)]).signum()),
         );
     }
     signs
+}
+
+/// The mirror image of a pattern of 3 x 3 bits.
+fn mirrored(pattern: usize) -> usize {
+    pattern & 0o222 | (pattern & 0o111) << 2 | (pattern & 0o444) >> 2
 }
 
 fn by_edges(dims: Dims, image: &[u8]) -> Asymmetry {
@@ -89,28 +92,28 @@ struct Edge {
 /// The main edge in each cell of a grid.
 fn edges(dims: Dims, image: &[u8]) -> Vec<Edge> {
     let Dims { height, columns, .. } = dims;
-    let cell = |down: Range<usize>, across: Range<usize>| {
-        let mut straight: i64 = 0;
-        let mut slanted: i64 = 0;
-        for plane in image.chunks(height * columns) {
-            for at in down.clone().flat_map(|y| across.clone().map(move |x| y * columns + x)) {
-                let [top_left, top_right, bottom_left, bottom_right] =
-                    [0, 1, columns, columns + 1].map(|offset| i64::from(plane[at + offset]));
-                let x = top_right + bottom_right - top_left - bottom_left;
-                let y = bottom_left + bottom_right - top_left - top_right;
-                straight += x * x - y * y;
-                slanted += 2 * x * y;
+    let mut edges = Vec::new();
+    for down in spans(height - 1, EDGE_GRID) {
+        for across in spans(columns - 1, EDGE_GRID) {
+            let mut straight: i64 = 0;
+            let mut slanted: i64 = 0;
+            for plane in image.chunks(height * columns) {
+                for at in down.clone().flat_map(|y| across.clone().map(move |x| y * columns + x)) {
+                    let [top_left, top_right, bottom_left, bottom_right] =
+                        [0, 1, columns, columns + 1].map(|offset| i64::from(plane[at + offset]));
+                    let x = top_right + bottom_right - top_left - bottom_left;
+                    let y = bottom_left + bottom_right - top_left - top_right;
+                    straight += x * x - y * y;
+                    slanted += 2 * x * y;
+                }
             }
+            let margin = straight.abs() - slanted.abs();
+            let direction =
+                if margin > 0 { usize::from(straight > 0) } else { 2 + usize::from(slanted > 0) };
+            edges.push(Edge { direction, strength: margin.abs().isqrt() });
         }
-        let margin = straight.abs() - slanted.abs();
-        let direction =
-            if margin > 0 { usize::from(straight > 0) } else { 2 + usize::from(slanted > 0) };
-        Edge { direction, strength: margin.abs().isqrt() }
-    };
-    let row = |down: Range<usize>| {
-        spans(columns - 1, EDGE_GRID).map(move |across| cell(down.clone(), across))
-    };
-    spans(height - 1, EDGE_GRID).flat_map(row).collect()
+    }
+    edges
 }
 
 /// How strongly two directions occur at each offset. This finds a tip such as `>` in any colour, even on clutter.

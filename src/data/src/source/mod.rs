@@ -1,7 +1,6 @@
 //! Where a data set comes from, and the table of file formats.
 
 pub(crate) mod choices;
-mod detect;
 pub(crate) mod hints;
 mod parse;
 pub(crate) mod reading;
@@ -111,7 +110,7 @@ impl Source {
         all
     };
 
-    /// The same source with an absolute path; `None` if it has no files.
+    /// This source with an absolute path; `None` if it has no files.
     #[doc(hidden)]
     pub fn anywhere(mut self) -> Option<Self> {
         let path = match &mut self {

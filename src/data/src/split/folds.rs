@@ -63,6 +63,7 @@ pub fn folds(labels: &[Label], groups: &[u32], count: usize) -> Folds {
         groups.iter().copied().zip(0..labels.len() as u32).collect();
     by_group.sort_unstable();
     let mut members: Vec<_> = by_group.chunk_by(|(one, _), (other, _)| one == other).collect();
+
     // Large groups go first, so that the small ones can fill the gaps.
     members.sort_unstable_by_key(|group| (Reverse(group.len()), group[0].1));
     let mut fold_of = vec![0; labels.len()];
@@ -77,14 +78,15 @@ pub fn folds(labels: &[Label], groups: &[u32], count: usize) -> Folds {
             dealt[class_of(sample)].counts[fold] += 1;
         }
     }
-    let is_used = |fold: &u32| dealt.iter().any(|class| class.counts[*fold as usize] > 0);
-    Folds { fold_of, numbers: Vec::from_iter((0..count as u32).filter(is_used)).into_iter() }
+    let mut numbers = Vec::from_iter(0..count as u32);
+    numbers.retain(|fold| dealt.iter().any(|class| class.counts[*fold as usize] > 0));
+    Folds { fold_of, numbers: numbers.into_iter() }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::digits::random::Stream;
+    use crate::digits::Stream;
 
     #[test]
     fn each_sample_is_held_out_once_and_never_beside_its_group() {

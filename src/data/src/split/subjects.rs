@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use super::order::Sample;
+use super::Sample;
 use crate::{
     source::{choices::GroupBy, hints::Hints, remark::Remark},
     summary::counted,
@@ -66,7 +66,7 @@ pub(super) fn find(
     columns: &[ListColumn],
     hints: &Hints,
 ) -> Result<Option<Subjects>, String> {
-    if !hints.is_since_v04() || hints.group_by == Some(GroupBy::None) {
+    if !hints.behaviour().groups_by_subject || hints.group_by == Some(GroupBy::None) {
         return Ok(None);
     }
     let mut all = candidates(samples, names, columns);
@@ -77,11 +77,11 @@ pub(super) fn find(
         {
             return Ok(used(all.swap_remove(at)));
         }
-        let is_likely = |subjects: &Subjects| {
+        return Ok(all.into_iter().find(|subjects| {
             subjects.divide(samples, if subjects.are_named { SOME } else { ENOUGH })
-        };
-        return Ok(all.into_iter().find(is_likely));
+        }));
     };
+
     all.retain(|subjects| folded(&subjects.source.to_string()) == folded(&asked.to_string()));
     match all
         .iter()
@@ -103,21 +103,21 @@ pub(super) fn find(
 
 /// All that gives most photos a key: columns with the largest groups first, then folders from the outermost, then names.
 fn candidates(samples: &[Sample<'_>], names: &[&[u8]], columns: &[ListColumn]) -> Vec<Subjects> {
-    let new = |source, keys, are_named| Subjects { source, keys, are_named, are_used: false };
     let mut all = Vec::new();
     for ListColumn { name, is_subject, is_id, cells } in columns {
-        let mut subjects = new(GroupBy::Column(name.clone()), cells.clone(), *is_subject);
+        let mut subjects = Subjects::new(GroupBy::Column(name.clone()), cells.clone(), *is_subject);
         // `lesion_id` names a subject if each has one class, as `camera_id` has not.
         subjects.are_named |= *is_id && subjects.pairs(samples) * 9 <= subjects.count() * 10;
         all.push(subjects);
     }
+
     all.sort_by_cached_key(Subjects::count);
     let paths: Vec<String> =
         names.iter().map(|name| String::from_utf8_lossy(name).to_lowercase()).collect();
     let mut add = |source, are_named, key: &dyn Fn(&str) -> Option<String>| {
         let keys: Vec<_> = paths.iter().map(|path| key(path)).collect();
         if keys.iter().flatten().count() * 2 > samples.len() {
-            all.push(new(source, keys, are_named));
+            all.push(Subjects::new(source, keys, are_named));
         }
     };
     for level in 0..MAX_LEVELS {
@@ -130,6 +130,10 @@ fn candidates(samples: &[Sample<'_>], names: &[&[u8]], columns: &[ListColumn]) -
 }
 
 impl Subjects {
+    fn new(source: GroupBy, keys: Vec<Option<String>>, are_named: bool) -> Self {
+        Self { source, keys, are_named, are_used: false }
+    }
+
     fn count(&self) -> usize {
         self.keys.iter().flatten().collect::<BTreeSet<_>>().len()
     }
@@ -239,13 +243,13 @@ fn subject_in(name: &str) -> Option<String> {
 fn start_of_name(name: &str) -> Option<String> {
     let tokens = tokens(name);
     let numbered = tokens.iter().position(|token| token.contains(char::is_numeric)).unwrap_or(0);
-    let start = match numbered + 1 < tokens.len() {
-        true => tokens[..=numbered].join("_"),
-        false => name
-            .trim_end_matches(|letter: char| letter.is_numeric() || SEPARATORS.contains(&letter))
-            .to_owned(),
+    let start = if numbered + 1 < tokens.len() {
+        tokens[..=numbered].join("_")
+    } else {
+        name.trim_end_matches(|letter: char| letter.is_numeric() || SEPARATORS.contains(&letter))
+            .to_owned()
     };
-    Some(start).filter(|start| !start.is_empty())
+    (!start.is_empty()).then_some(start)
 }
 
 #[cfg(test)]

@@ -9,7 +9,8 @@ use crate::ops::Pooling;
 const LOWER_PEAK: f32 = 190.0;
 const LAST_PEAK: f32 = 48.0;
 
-/// Standardised tokens have the same size in every network. Those of lower blocks differ less between photos.
+/// The scales of standardised tokens, which have the same size in every network. Those of lower blocks differ less
+/// between photos.
 const LOWER_SCALE: f32 = 24.0;
 const LAST_SCALE: f32 = 16.0;
 
@@ -114,11 +115,11 @@ pub(super) enum Quantizer {
 
 impl Quantizer {
     pub(super) fn apply(&self, features: &[f32]) -> Vec<u8> {
-        let scaled = |(at, x): (usize, &f32)| match self {
+        let scaled = features.iter().enumerate().map(|(at, x)| match self {
             Self::Scale(scale) => scale * x,
             Self::Affine { scales, offsets } => scales[at] * x + offsets[at],
-        };
-        features.iter().enumerate().map(scaled).map(|x| (x + 0.5) as u8).collect()
+        });
+        scaled.map(|x| (x + 0.5) as u8).collect()
     }
 
     /// The nodes before the rounding.

@@ -4,38 +4,37 @@
 //! run gives the same bytes.
 
 mod answers;
-mod calibration;
 mod distillation;
-mod ensemble;
 mod error;
 mod evaluate;
-mod hash;
-mod layers;
 mod named_tensor;
-mod published;
 mod tensors;
 
-pub use answers::{Answers, answer};
-pub use calibration::{Fit, HeldOut};
-pub use distillation::DistillationSet;
-pub use ensemble::Member;
-pub use error::NetworkError;
-pub use evaluate::{Evaluation, evaluate};
-pub use hash::{hash_layers, model_hash};
-pub use layers::Layers;
-pub use named_tensor::Tensor;
-pub(crate) use named_tensor::find_tensor;
-pub use tensors::TensorView;
+use std::{borrow::Cow, convert::Infallible};
 
 use ndarray::Array2;
 
-use crate::encoding::round;
-use crate::numerics::Buffers;
-use crate::numerics::workers::{Mark, Phase, Workers};
-use crate::samples::LayerInput;
-use crate::shard::activations::{Activations, concat_in};
-use crate::shard::{ShardState, StepReport};
-use crate::spec::{NetworkSpec, Shard};
+use crate::{
+    encoding::round,
+    numerics::{
+        Buffers,
+        workers::{Mark, Phase, Workers},
+    },
+    samples::LayerInput,
+    shard::{
+        ShardState, StepReport,
+        activations::{Activations, concat_in},
+    },
+    spec::{NetworkSpec, Shard},
+};
+
+pub use answers::{Answers, answer};
+pub use distillation::DistillationSet;
+pub use error::NetworkError;
+pub use evaluate::{Evaluation, Fit, HeldOut, evaluate};
+pub use named_tensor::Tensor;
+pub(crate) use named_tensor::find_tensor;
+pub use tensors::{TensorView, hash_layers, model_hash};
 
 /// The shards of a network, with memory for their steps.
 #[derive(Debug, Clone, PartialEq)]
@@ -118,6 +117,7 @@ impl Network {
             shards = above;
             reports.extend(more);
         }
+
         let Activations { states, logits } = concat_in(shards, &mut self.buffers, workers);
         self.buffers.give(states);
         (reports, logits)
@@ -125,12 +125,16 @@ impl Network {
 
     /// Recycles the outputs of [`Network::learn_layer`] or [`Network::layer_outputs`].
     pub fn give(&mut self, shards: Vec<Activations>) {
-        shards.into_iter().for_each(|shard| self.buffers.give(shard.states));
+        for shard in shards {
+            self.buffers.give(shard.states);
+        }
     }
 
     fn rounded(&self, mut shards: Vec<Activations>, workers: &dyn Workers) -> Vec<Activations> {
         workers.mark(Mark::Phase(Phase::Encoding));
-        shards.iter_mut().for_each(|shard| round(shard, self.spec.encoding, workers));
+        for shard in &mut shards {
+            round(shard, self.spec.encoding, workers);
+        }
         shards
     }
 
@@ -146,13 +150,14 @@ impl Network {
     ) -> (Vec<Activations>, Vec<StepReport>) {
         workers.mark(Mark::Layer(layer));
         let Self { spec, shards, buffers, .. } = self;
-        let train = |(index, state): (usize, &mut ShardState)| {
-            let shard = Shard { layer, index };
-            state.learn(spec, shard, input, buffers, workers)
-        };
         let shards =
             shards.iter_mut().skip(layer * spec.shards_per_layer).take(spec.shards_per_layer);
-        shards.enumerate().map(train).unzip()
+        shards
+            .enumerate()
+            .map(|(index, state)| {
+                state.learn(spec, Shard { layer, index }, input, buffers, workers)
+            })
+            .unzip()
     }
 
     /// The unrounded outputs of one layer's shards for a step, without training.
@@ -167,12 +172,89 @@ impl Network {
         workers: &dyn Workers,
     ) -> Vec<Activations> {
         let Self { spec, shards, buffers, .. } = self;
-        let forward = |(index, state): (usize, &mut ShardState)| {
-            let shard = Shard { layer, index };
-            state.outputs(spec, shard, step, input, buffers, workers)
-        };
         let shards =
             shards.iter_mut().skip(layer * spec.shards_per_layer).take(spec.shards_per_layer);
-        shards.enumerate().map(forward).collect()
+        shards
+            .enumerate()
+            .map(|(index, state)| {
+                state.outputs(spec, Shard { layer, index }, step, input, buffers, workers)
+            })
+            .collect()
+    }
+
+    /// The other member of an ensemble, as a file has it. No other method of a network takes it into account.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn second_member(&self) -> Option<&Member> {
+        self.second_member.as_deref()
+    }
+
+    #[doc(hidden)]
+    pub fn set_second_member(&mut self, member: Option<Member>) {
+        self.second_member = member.map(Box::new);
+    }
+}
+
+/// The other member of an ensemble. It reads other inputs, so the caller asks it and takes the mean.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct Member {
+    /// Its weights.
+    pub network: Network,
+    /// Its share of the mean probabilities, in percent.
+    pub percent: u8,
+    /// The encoded spec of its run, which says what it reads.
+    pub spec: Vec<u8>,
+}
+
+impl Member {
+    /// A member with these fields.
+    #[must_use]
+    pub fn new(network: Network, percent: u8, spec: Vec<u8>) -> Self {
+        Self { network, percent, spec }
+    }
+}
+
+/// A network layer by layer, so that not all of it has to be in memory.
+///
+/// Rule: loading a layer twice gives the same values.
+pub trait Layers {
+    /// Why a layer cannot be loaded.
+    type Error;
+
+    /// The spec that the network was made from.
+    fn spec(&self) -> &NetworkSpec;
+
+    /// Whether answers may use the lower [`Precision`](crate::Precision) of training. Otherwise they use floats, as
+    /// other programs do with the exported model.
+    fn is_estimate(&self) -> bool {
+        false
+    }
+
+    /// The shards of one layer, in order.
+    ///
+    /// # Errors
+    /// If the layer cannot be loaded.
+    fn layer(&mut self, layer: usize) -> Result<Cow<'_, [ShardState]>, Self::Error>;
+
+    /// The heads of one layer's shards, H x classes each, in order.
+    ///
+    /// # Errors
+    /// As [`Layers::layer`].
+    fn heads(&mut self, layer: usize) -> Result<Vec<Array2<f32>>, Self::Error> {
+        Ok(self.layer(layer)?.iter().map(|shard| shard.head.value.clone()).collect())
+    }
+}
+
+impl Layers for &Network {
+    type Error = Infallible;
+
+    fn spec(&self) -> &NetworkSpec {
+        Network::spec(self)
+    }
+
+    fn layer(&mut self, layer: usize) -> Result<Cow<'_, [ShardState]>, Infallible> {
+        let shards = Network::spec(self).shards_per_layer;
+        Ok(Cow::Borrowed(&self.shards()[layer * shards..][..shards]))
     }
 }

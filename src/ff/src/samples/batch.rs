@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use ndarray::{Array2, aview2};
 
-use super::label::Label;
+use super::Label;
 use crate::shard::Activations;
 use crate::spec::NetworkSpec;
 use crate::target::Truth;
@@ -24,7 +24,7 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// The same samples with these right outputs.
+    /// These samples with these right outputs.
     #[must_use]
     pub fn with_outputs(self, outputs: Array2<f32>) -> Self {
         Self { outputs, ..self }
@@ -43,7 +43,7 @@ pub struct LayerInput<'a> {
 }
 
 impl<'a> LayerInput<'a> {
-    /// For the first layer.
+    /// The input of the first layer.
     #[must_use]
     pub fn from_batch(Batch { pixels, labels, negatives, outputs }: &'a Batch) -> Self {
         Self {
@@ -55,7 +55,7 @@ impl<'a> LayerInput<'a> {
         }
     }
 
-    /// For an upper layer: the outputs of the one below, and the right labels.
+    /// The input of an upper layer: the outputs of the one below, and the right labels.
     #[must_use]
     pub fn from_outputs(below: &'a Activations, labels: &'a [Label]) -> Self {
         Self {
@@ -67,22 +67,23 @@ impl<'a> LayerInput<'a> {
         }
     }
 
-    /// The same with the right outputs of labels or a number, as in [`Batch::outputs`].
+    /// This input with the right outputs of labels or a number, as in [`Batch::outputs`].
     #[must_use]
     pub fn with_outputs(self, outputs: &'a Array2<f32>) -> Self {
         Self { outputs: Some(outputs), ..self }
     }
 
     pub(crate) fn truth(&self) -> Truth<'_> {
-        let none = || aview2::<f32, 0>(&[]);
         Truth {
             labels: &self.labels,
-            outputs: self.outputs.map_or_else(none, |outputs| outputs.view()),
+            outputs: self.outputs.map_or(aview2::<f32, 0>(&[]), |outputs| outputs.view()),
         }
     }
 
     pub(crate) fn lower_logits(&self, spec: &NetworkSpec) -> Cow<'a, Array2<f32>> {
-        let zeros = || Cow::Owned(Array2::zeros((self.labels.len(), spec.output_logits())));
-        self.logits.map_or_else(zeros, Cow::Borrowed)
+        match self.logits {
+            Some(logits) => Cow::Borrowed(logits),
+            None => Cow::Owned(Array2::zeros((self.labels.len(), spec.output_logits()))),
+        }
     }
 }

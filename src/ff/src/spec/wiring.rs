@@ -1,24 +1,25 @@
-//! The operations of a shard and of its head, and where each has its parameters and statistics.
+//! The operations of a shard and of its head, where each has its parameters and statistics, and the sizes that follow.
 //!
 //! Rule: the order of the parameters is the order in checkpoints, changes and initialisation: the layer's last
 //! operation, its others, any joint head, two places for the head's operations (0 x 0 if absent), and the head's output.
 
 use std::ops::Range;
 
-use super::choices::Head;
-use super::{NetworkSpec, Shard};
-use crate::layer::{Layer, Sign};
-use crate::map::{Layout, Map};
-use crate::ops::{ConvNormAct, INPUT, Names, Op, OpList, TokenKind};
-use crate::optimizer::{Group, ParameterSpec};
+use super::{NetworkSpec, Objective, Shard, choices::Head};
+use crate::{
+    layer::{Layer, Sign},
+    map::{Layout, Map},
+    ops::{ConvNormAct, INPUT, Names, Op, OpList, TokenKind},
+    optimizer::{Group, ParameterSpec},
+};
 
 /// Maps are average-pooled to this side for a head's output layer. It learns faster than 1 or 2.
 const HEAD_SIDE: usize = 4;
 
-/// The same on a stage of a pretrained network, which has more channels.
+/// Maps are average-pooled to this side for the head of a pretrained stage, which has more channels.
 const STAGE_HEAD_SIDE: usize = 2;
 
-/// The same for a head's first convolution, which benefits from more detail.
+/// Maps are average-pooled to this side for a head's first convolution, which benefits from more detail.
 const FILTERED_SIDE: usize = 7;
 
 /// Filters of each of a head's convolutions.
@@ -34,7 +35,7 @@ const HEAD_NAMES: [Names; 2] =
 #[derive(Debug, Clone)]
 pub(crate) struct WiredOp {
     pub(crate) op: Op,
-    /// Of its main input.
+    /// The sign of its main input.
     pub(crate) input_sign: Sign,
     /// The index at which its parameters begin in the shard's list.
     pub(crate) first_parameter: usize,
@@ -54,7 +55,7 @@ pub(crate) struct JointPlace {
 #[derive(Debug, Default)]
 pub(crate) struct Wiring {
     pub(crate) layer: Vec<WiredOp>,
-    /// Up to the input of the head's output layer.
+    /// The head's operations, up to the input of its output layer.
     pub(crate) head: Vec<WiredOp>,
     /// Only the top group of a network with adapters has it.
     pub(crate) joint: Option<JointPlace>,
@@ -117,12 +118,14 @@ impl NetworkSpec {
             output_sign == Sign::Unsigned || self.layers.tuning().has_tokens,
             "a layer ends with a ReLU"
         );
+
         ops.rotate_right(1);
         for op in ops {
             let wired = wiring.place(op, layer_signs[op.input()], has_statistics);
             wiring.layer.push(wired);
         }
         wiring.layer.rotate_left(1);
+
         let nothing = Layout::of(Map::flat(0));
         if wiring.parameters.is_empty() {
             // Even the state of a frozen layer has these two.
@@ -143,6 +146,7 @@ impl NetworkSpec {
             let wired = wiring.place(op, head_signs[op.input()], has_statistics);
             wiring.head.push(wired);
         }
+
         for parameter in &mut wiring.parameters[first_of_head..] {
             parameter.group = parameter.group.in_head();
         }
@@ -167,14 +171,13 @@ impl NetworkSpec {
         match self.head {
             // It folds into the single linear layer that the pretrained network ends with.
             _ if self.layers.tuning().has_tokens
-                || has_stages && shard.layer + 1 == self.depth() =>
+                || (has_stages && shard.layer + 1 == self.depth()) =>
             {
                 let names = Names { bias: Some("head.bias"), ..HEAD_NAMES[0] };
-                let transformer =
-                    self.layers.pretrained().filter(|pretrained| pretrained.tuning.has_tokens);
-                let means = if let Some(pooling) =
-                    transformer.map(|pretrained| pretrained.pooling())
+                let means = if let Some(pretrained) = self.layers.pretrained()
+                    && pretrained.tuning.has_tokens
                 {
+                    let pooling = pretrained.pooling();
                     ops.tokens(INPUT, pooling.vectors() * map.channels, TokenKind::Pooling(pooling))
                 } else {
                     ops.average(INPUT, map.within(1))
@@ -211,7 +214,102 @@ impl NetworkSpec {
     pub fn head_maps(&self, shard: Shard) -> (Vec<Map>, Map) {
         let head = self.head_ops(shard);
         let features = head.output();
-        let input = |op: &ConvNormAct| op.product.map_or(op.map, |product| product.input.map);
-        (head.finish().iter().filter_map(Op::as_conv_norm_act).map(input).collect(), features)
+        let ops = head.finish();
+        let inputs = ops
+            .iter()
+            .filter_map(Op::as_conv_norm_act)
+            .map(|op| op.product.map_or(op.map, |product| product.input.map));
+        (inputs.collect(), features)
+    }
+
+    /// A shard's parameters: weights and bias of its last product, the others of a pair or a stage, the head's
+    /// two hidden layers (0 x 0 if absent) and the head's output.
+    pub fn parameters(&self, shard: Shard) -> impl Iterator<Item = ParameterSpec> + use<> {
+        self.wiring(shard).parameters.into_iter()
+    }
+
+    /// How many of [`NetworkSpec::parameters`] belong to the layer. The head's follow them.
+    #[must_use]
+    pub fn layer_parameters(&self, shard: Shard) -> usize {
+        self.wiring(shard).parameters.len() - OF_HEAD
+    }
+
+    /// The five parameters that every layer has.
+    pub(crate) fn common_parameters(&self, shard: Shard) -> [ParameterSpec; 5] {
+        let all = self.wiring(shard).parameters;
+        let head = all.len() - OF_HEAD;
+        [0, 1, head, head + 1, head + 2].map(|at| all[at])
+    }
+
+    /// The number of a shard's weights, without biases and the head's output, which are small.
+    #[must_use]
+    pub fn weight_count(&self, shard: Shard) -> usize {
+        let weights =
+            self.parameters(shard).filter(|parameter| parameter.group.is_hidden_weights());
+        weights.map(|parameter| parameter.size()).fold(0, usize::saturating_add)
+    }
+
+    /// Each parameter with the ranges of its running means and variances in a shard's statistics.
+    /// The ranges are empty if it has none.
+    pub(crate) fn statistics_ranges(
+        &self,
+        shard: Shard,
+    ) -> impl Iterator<Item = (ParameterSpec, [Range<usize>; 2])> {
+        let mut end = 0;
+        self.parameters(shard).map(move |parameter| {
+            let channels = if parameter.has_statistics { parameter.columns } else { 0 };
+            let start = end;
+            end += 2 * channels;
+            (parameter, [start..start + channels, start + channels..end])
+        })
+    }
+
+    /// The number of a shard's running statistics.
+    #[must_use]
+    pub fn statistics(&self, shard: Shard) -> usize {
+        if self.norm.is_rms() {
+            self.output(shard).channels
+        } else {
+            self.validation_range(shard).end
+        }
+    }
+
+    /// The indices of the variances among a shard's running statistics.
+    pub fn variances(&self, shard: Shard) -> impl Iterator<Item = usize> {
+        self.statistics_ranges(shard).flat_map(|(_, [_, variances])| variances)
+    }
+
+    /// Multiply-accumulates of a shard's forward pass for one sample, without the head.
+    #[must_use]
+    pub fn product_macs(&self, shard: Shard) -> u64 {
+        self.ops(shard.layer).iter().map(Op::macs).sum()
+    }
+
+    /// Multiply-accumulates of one training step of a shard.
+    #[must_use]
+    pub fn step_macs(&self, shard: Shard) -> u64 {
+        let (layer_products, head_products) = match (self.objective, shard.layer) {
+            // The three passes of the first layer share one product.
+            (Objective::Goodness, 0) => (2, 2),
+            (Objective::Goodness, _) => (5, 2),
+            // Frozen weights need no gradient.
+            (Objective::Softmax, _) if self.layers.tuning().freezes_weights => (1, 3),
+            (Objective::Softmax, _) => (2, 3),
+        };
+
+        let head = self.head_ops(shard);
+        let output_layer = head.output().values() as u64 * self.classes as u64;
+        let head = head.finish().iter().map(Op::macs).sum::<u64>() + output_layer;
+
+        // These also pass the gradient on.
+        let inner = self.ops(shard.layer).into_iter().filter(|op| op.input() != INPUT);
+        let is_frozen = self.layers.tuning().freezes_weights
+            && !self.ops(shard.layer).iter().any(Op::has_adapter);
+        let inside: u64 = if is_frozen { 0 } else { inner.map(|op| op.macs()).sum() };
+        let layer = layer_products * self.product_macs(shard) + inside;
+        self.batch_size as u64 * (layer + head_products * head)
     }
 }
+
+/// The parameters of a head: two hidden layers and the output.
+const OF_HEAD: usize = 3;

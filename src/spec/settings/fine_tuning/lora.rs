@@ -67,7 +67,7 @@ pub(super) fn chapter_steps(
     steps.next_multiple_of(branches.into()).min(steps_per_epoch)
 }
 
-/// `sharing` has the number of branches, unless the run is federated.
+/// The settings of this recipe. `sharing` has the number of branches, unless the run is federated.
 pub(super) fn settings(given: &SpecBuilder, length: Length, sharing: SpecBuilder) -> SpecBuilder {
     let branches = given.branches.or(sharing.branches).unwrap_or(BRANCHES).max(1);
     SpecBuilder {
@@ -90,12 +90,14 @@ impl SpecBuilder {
         if let Some(layers) = &self.layers {
             return (!layers.has_adapters()).then_some("--layers");
         }
+
         // Without --features, a typed muon has always meant the ResNet.
-        let suits = |optimizer| {
-            optimizer == Optimizer::Adam || optimizer == Optimizer::Muon && self.features.is_some()
-        };
+        let suits = self.optimizer.is_none_or(|optimizer| {
+            optimizer == Optimizer::Adam
+                || (optimizer == Optimizer::Muon && self.features.is_some())
+        });
         let unfit = [
-            ("--optimizer", self.optimizer.is_some_and(|optimizer| !suits(optimizer))),
+            ("--optimizer", !suits),
             ("--head", self.head.is_some_and(|head| head != Head::Linear)),
             ("--wire", self.wire.is_some_and(|wire| wire != Encoding::F32)),
             ("--products", self.products.is_some_and(|products| products != Precision::I8)),

@@ -102,13 +102,16 @@ impl JobParts {
     }
 
     fn training(&self, room: &Room) -> Training {
-        let shared = self.plan.as_ref().filter(|_| self.audit_percent < AUDIT_ALL);
-        let speed_up = shared.map_or(1.0, |plan| {
+        let speed_up = if let Some(plan) = &self.plan
+            && self.audit_percent < AUDIT_ALL
+        {
             // Each branch goes to the merge, and the mean to each machine.
             let copies = usize::from(plan.branches) + room.speeds.len();
             let sending = plan.chapters() as f64 * copies as f64 * self.change / room.link;
             likely_speed_up(plan, &room.speeds).min(self.tuning / sending).max(1.0)
-        });
+        } else {
+            1.0
+        };
         // A plan does not rely on helpers that are still downloading.
         Training {
             alone_seconds: self.tuning,
@@ -136,11 +139,12 @@ impl Costs<'_> {
     /// The recipe for these photos and these helpers; `None` if it does not suit them.
     pub(super) fn candidate(
         &self,
+        env: &Env,
         recipe: Recipe,
         config: &RunConfig,
         default: DefaultNetwork,
     ) -> Option<Candidate> {
-        let usual = recipe.candidate(config, self.images, default)?;
+        let usual = recipe.candidate(env, config, self.images, default)?;
         if !recipe.is_wide() {
             return Some(usual);
         }
@@ -149,9 +153,14 @@ impl Costs<'_> {
     }
 
     /// The time of a candidate from the sizes of its networks, which need not be here.
-    pub(super) fn estimate(&self, candidate: &Candidate) -> WholeJob {
+    pub(super) fn estimate(&self, env: &Env, candidate: &Candidate) -> WholeJob {
         let scaled = |id| self.seconds_per_photo * macs(id) / macs(&self.reference);
-        self.forecast(candidate, scaled(&candidate.backbone), candidate.tuned_network().map(scaled))
+        self.forecast(
+            env,
+            candidate,
+            scaled(&candidate.backbone),
+            candidate.tuned_network().map(scaled),
+        )
     }
 
     /// The time of a candidate from timing its networks.
@@ -163,12 +172,13 @@ impl Costs<'_> {
         let timings = &mut self.timings;
         let features = time(env, timings, &self.for_features, &candidate.backbone)?;
         let tuned = candidate.tuned_network().map(|id| time(env, timings, &self.for_tuning, id));
-        Ok(self.forecast(candidate, features, tuned.transpose()?))
+        Ok(self.forecast(env, candidate, features, tuned.transpose()?))
     }
 
     /// The time of a candidate, from the seconds for a photo's features and for a forward pass of the tuned network.
     fn forecast(
         &self,
+        env: &Env,
         candidate @ Candidate { backbone, tuning, .. }: &Candidate,
         per_photo: f64,
         forward: Option<f64>,
@@ -178,7 +188,7 @@ impl Costs<'_> {
         let photos = sample_count(self.images);
         let probed =
             if self.images.has_oblong_files() { train.min(PROBED_PHOTOS as f64) } else { 0.0 };
-        let uncached = uncached_share(self.images, backbone);
+        let uncached = uncached_share(env, self.images, backbone);
         let fit = if tuning.is_some() { self.quick_fit_seconds } else { self.fit_seconds };
         let fit = fit * feature_count(backbone) as f64 / feature_count(&self.reference) as f64;
         let is_new = |network: &BackboneId| {
@@ -243,7 +253,7 @@ fn time(
     {
         return Ok(known.seconds_per_photo);
     }
-    let seconds_per_photo = Backbone::cached(id)?.steady_seconds_per_photo(pool, id);
+    let seconds_per_photo = Backbone::cached_in(env, id)?.steady_seconds_per_photo(pool, id);
     timings.push(Timing { network: id.clone(), threads, seconds_per_photo });
     Ok(seconds_per_photo)
 }
@@ -264,7 +274,8 @@ mod tests {
         let images = Data::open("digits:2000+20").unwrap();
         let given = RunConfig { settings, ..RunConfig::default() };
         let recipe = Recipe::allowed(&given, true).next().unwrap();
-        let candidate = recipe.candidate(&given, &images, DefaultNetwork::Pair).unwrap();
+        let candidate =
+            recipe.candidate(Env::process(), &given, &images, DefaultNetwork::Pair).unwrap();
         let mut costs = Costs {
             images: &images,
             reference: candidate.backbone.clone(),
@@ -280,7 +291,7 @@ mod tests {
         };
         let forecast = |helpers| {
             costs.helpers = helpers;
-            costs.estimate(&candidate)
+            costs.estimate(Env::process(), &candidate)
         };
         rooms.into_iter().map(forecast).collect()
     }

@@ -27,10 +27,10 @@ use super::{
 use crate::{
     backbone::{self, FeaturesError, HelperSpeed, download::FetchError, feature_threads},
     data::{BackboneId, Data, counted},
-    env::Env,
+    env::{Cancelled, Env},
     spec::{Features, SpecBuilder},
     store::kept::catalogue::Catalogue,
-    system::{context::Cancelled, pool::Pool},
+    system::pool::Pool,
     text::duration,
     train::config::{RunConfig, SpecArgsError},
 };
@@ -210,15 +210,15 @@ fn measure_costs<'a>(
     }
     check_resolution(env, request)?;
     let weights =
-        backbone::resolve(&features, request.fallback)?.ok_or(FeaturesError::NothingToTune)?;
+        backbone::resolve(env, &features, request.fallback)?.ok_or(FeaturesError::NothingToTune)?;
     let reference = backbone::framed(&weights, settings, images);
     if let Some(team) = work.team() {
-        team.ask_speeds(&reference);
+        team.ask_speeds(env, &reference);
     }
 
     let quick_fit_seconds =
         time_fit(env, &request.config.quick_settings(), images, &reference, budget)?;
-    let for_features = Pool::new(feature_threads());
+    let for_features = Pool::new(feature_threads(env));
     let seconds_per_photo = match work.network(&reference)? {
         Some(network) => network.steady_seconds_per_photo(&for_features, &reference),
         None => usual_seconds_per_photo(env, &reference),
@@ -275,7 +275,7 @@ fn obtain(
         Err(FetchError::Shortage(why)) => {
             Err(FeaturesError::Shortage(format!("{features}: {why}")))
         }
-        Err(FetchError::Cancelled) => Err(Cancelled.into()),
+        Err(FetchError::Cancelled(cancelled)) => Err(cancelled.into()),
     }
 }
 
@@ -318,8 +318,8 @@ fn strongest_recipe(
         };
 
     for recipe in Recipe::allowed(config, budget.may_tune) {
-        let Some(wanted) = costs.candidate(recipe, config, default) else { continue };
-        let mut job = costs.estimate(&wanted);
+        let Some(wanted) = costs.candidate(work.env(), recipe, config, default) else { continue };
+        let mut job = costs.estimate(work.env(), &wanted);
         if job.together <= budget.seconds_left() {
             if let Some(why) = obtain(request, work, &wanted.features)? {
                 work.note(format!("--time does without {}: {why}", wanted.features));
@@ -330,7 +330,9 @@ fn strongest_recipe(
                 default = DefaultNetwork::Unavailable;
             }
 
-            let Some(candidate) = costs.candidate(recipe, config, default) else { continue };
+            let Some(candidate) = costs.candidate(work.env(), recipe, config, default) else {
+                continue;
+            };
             if can_time(work, &candidate)? {
                 job = costs.measure(work.env(), &candidate)?;
             }
@@ -358,7 +360,7 @@ fn strongest_recipe(
 /// Whether the candidate's networks are here. A dry run has not fetched them.
 fn can_time(work: &dyn Work<'_>, candidate: &Candidate) -> Result<bool, FeaturesError> {
     let tuned = candidate.tuned_network().unwrap_or(&candidate.backbone);
-    Ok(backbone::unpinned_names(&candidate.features).is_empty()
+    Ok(backbone::unpinned_names(work.env(), &candidate.features).is_empty()
         && work.network(&candidate.backbone)?.is_some()
         && work.network(tuned)?.is_some())
 }

@@ -195,6 +195,7 @@ impl Recipe {
     /// `None` if its networks cannot have the typed settings.
     pub(super) fn candidate(
         self,
+        env: &Env,
         config: &RunConfig,
         images: &Data,
         default: DefaultNetwork,
@@ -202,7 +203,7 @@ impl Recipe {
         let mut choice = self.choice(default);
         let mut settings = config.settings.clone().or(choice.beyond(config).settings);
         let mut features = settings.features.clone().unwrap_or_else(Features::for_photos);
-        let weights = resolve(&features, Fallback::Refused).ok()??;
+        let weights = resolve(env, &features, Fallback::Refused).ok()??;
         let network = weights.networks().last()?;
         let last = pretrained_of(&network);
         let mut typed_sides = settings.resolution.into_iter().chain(config.reading.image_size);
@@ -268,7 +269,7 @@ mod tests {
             let config = RunConfig { settings, ..RunConfig::default() };
             let recipe = Recipe::allowed(&config, true).find(|recipe| recipe.is_wide()).unwrap();
             let wide = recipe
-                .candidate(&config, &images, DefaultNetwork::Pair)?
+                .candidate(Env::process(), &config, &images, DefaultNetwork::Pair)?
                 .with_doubled_branches(machines, &images);
             wide.map(|wide| wide.choice.branches.unwrap())
         };
@@ -286,7 +287,11 @@ mod tests {
         Recipe::allowed(&config, may_tune)
             .filter(|recipe| !recipe.is_wide())
             .filter_map(|recipe| {
-                Some(recipe.candidate(&config, &images, DefaultNetwork::Siglip)?.choice)
+                Some(
+                    recipe
+                        .candidate(Env::process(), &config, &images, DefaultNetwork::Siglip)?
+                        .choice,
+                )
             })
             .collect()
     }
@@ -302,7 +307,9 @@ mod tests {
     fn the_top_step_tunes_three_times_as_long() {
         let images = Data::open("digits:800+200").unwrap();
         let [long, usual, ..] = RECIPES.map(|recipe| {
-            recipe.candidate(&RunConfig::default(), &images, DefaultNetwork::Pair).unwrap()
+            recipe
+                .candidate(Env::process(), &RunConfig::default(), &images, DefaultNetwork::Pair)
+                .unwrap()
         });
         assert_eq!(long.choice.epochs, Some(3 * usual.tuning.unwrap().epochs));
     }

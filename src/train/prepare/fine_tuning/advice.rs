@@ -24,7 +24,7 @@ use crate::{
             work::Work as _,
         },
         sim::{EFFICIENCY, likely_speed_up},
-        train,
+        train_in,
     },
 };
 
@@ -50,8 +50,8 @@ fn times(seconds: f64, speedup: f64) -> String {
 }
 
 /// Says how good the quick model of a tuning is.
-pub(crate) fn baseline_note(run: &Run) -> Option<Note> {
-    let (quality, samples) = baseline_quality(run)?;
+pub(crate) fn baseline_note(env: &Env, run: &Run) -> Option<Note> {
+    let (quality, samples) = baseline_quality(env, run)?;
     let score =
         (samples > 0).then(|| format!(", with {} on the test photos", quality.main_metric()));
     let score = score.unwrap_or_default();
@@ -69,18 +69,18 @@ pub(crate) fn baseline_note(run: &Run) -> Option<Note> {
 }
 
 /// The accuracy of a tuning's quick model as an event; `None` without test photos, and unless the target is a class.
-pub(crate) fn baseline_score(run: &Run) -> Option<Event> {
-    let (Quality::Accuracy(accuracy), samples) = baseline_quality(run)? else { return None };
+pub(crate) fn baseline_score(env: &Env, run: &Run) -> Option<Event> {
+    let (Quality::Accuracy(accuracy), samples) = baseline_quality(env, run)? else { return None };
     (samples > 0).then_some(Event::QuickModel { samples, accuracy })
 }
 
 /// The score of a tuning's quick model, and the number of test photos.
-fn baseline_quality(Run { spec, data, .. }: &Run) -> Option<(Quality, u32)> {
+fn baseline_quality(env: &Env, Run { spec, data, .. }: &Run) -> Option<(Quality, u32)> {
     if !spec.target().is_class() {
-        let Metrics { metrics, samples, .. } = baseline_metrics(spec, data)?;
+        let Metrics { metrics, samples, .. } = baseline_metrics(env, spec, data)?;
         return Some((Quality::Metrics(metrics), samples));
     }
-    let answers = baseline_answers(spec)?;
+    let answers = baseline_answers(env, spec)?;
     let correct = answers
         .iter()
         .zip(data.test_split().labels())
@@ -126,6 +126,7 @@ pub(crate) fn leaving_note(samples: &str, form: &str, network: &ffp2p_net::Confi
 /// Suggests tuning after a quick model with this accuracy, if that leaves room and there are enough photos.
 /// The caller adds the subject of the sentence.
 pub(crate) fn offer(
+    env: &Env,
     backbone: &BackboneId,
     accuracy: f64,
     photos: u32,
@@ -135,9 +136,13 @@ pub(crate) fn offer(
     if accuracy >= GOOD_ENOUGH || photos < MANY_PHOTOS {
         return None;
     }
-    let seconds =
-        tuning_seconds(&default_weights(Fallback::Refused), backbone, photos, side_of_files)?
-            / threads as f64;
+    let seconds = tuning_seconds(
+        env,
+        &default_weights(env, Fallback::Refused),
+        backbone,
+        photos,
+        side_of_files,
+    )? / threads as f64;
     Some(format!(
         "is likely to do better, with {MANY_PHOTOS} photos or more and a score below {:.0} %. It takes {}",
         100.0 * GOOD_ENOUGH,
@@ -159,7 +164,7 @@ struct QuickRun {
 
 impl QuickRun {
     /// The next step of the benchmark. Nothing is known about a step from any other network.
-    fn advice(&self, accuracy: f64) -> Option<String> {
+    fn advice(&self, env: &Env, accuracy: f64) -> Option<String> {
         let Self { ref backbone, training_photos, side_of_files, threads, .. } = *self;
         let is_imported = has_imported_encoder(backbone);
         if is_imported && backbone.weights() != siglip() {
@@ -168,21 +173,22 @@ impl QuickRun {
         let afresh = if self.is_continued { " without --init" } else { "" };
         let tune = if self.names_network { "--tune in place of --features" } else { "--tune" };
         if accuracy >= WEAK {
-            return offer(backbone, accuracy, training_photos, side_of_files, threads)
+            return offer(env, backbone, accuracy, training_photos, side_of_files, threads)
                 .map(|offer| format!("{tune}{afresh} {offer}"));
         }
         let (flags, seconds) = if is_imported || side_of_files < MIN_SIGLIP_SIDE {
             (
                 tune.to_owned(),
                 tuning_seconds(
-                    &default_weights(Fallback::Refused),
+                    env,
+                    &default_weights(env, Fallback::Refused),
                     backbone,
                     training_photos,
                     side_of_files,
                 )?,
             )
         } else {
-            let each = feature_seconds(&siglip().with_side(PHOTO_SIDE), backbone)?;
+            let each = feature_seconds(env, &siglip().with_side(PHOTO_SIDE), backbone)?;
             (format!("--features {SIGLIP}"), self.all_photos * each)
         };
         let time = duration(seconds / threads as f64);
@@ -225,7 +231,8 @@ impl Verdict {
                 names_network: config.settings.features.is_some(),
                 is_continued: config.init.is_some(),
             };
-            return Some(Self::Offer(Box::new(move |accuracy| quick.advice(accuracy))));
+            let env = env.clone();
+            return Some(Self::Offer(Box::new(move |accuracy| quick.advice(&env, accuracy))));
         }
 
         // A federated model has learnt from other photos too, so it has no quick counterpart here.
@@ -239,7 +246,7 @@ impl Verdict {
         let (env, config, spec) = (env.clone(), config.clone(), spec.clone());
         Some(Self::Comparison(Box::new(move |tuned| {
             match quick_accuracy(&env, &config, &spec, threads) {
-                Ok(quick) if config.settings.features.is_none() && lacks_default() => {
+                Ok(quick) if config.settings.features.is_none() && lacks_default(&env) => {
                     comparison(tuned, quick)
                         + "; without --tune, a better network for the quick model is downloaded"
                 }
@@ -251,8 +258,8 @@ impl Verdict {
 }
 
 /// Whether the quick model had to make do with the network that was tuned.
-fn lacks_default() -> bool {
-    default_weights(Fallback::Allowed) != default_weights(Fallback::Refused)
+fn lacks_default(env: &Env) -> bool {
+    default_weights(env, Fallback::Allowed) != default_weights(env, Fallback::Refused)
 }
 
 /// Why a tuned model cannot be compared with a quick one.
@@ -289,7 +296,7 @@ fn quick_accuracy(
         }
     };
     let options = TrainOptions { threads, ..TrainOptions::default() };
-    train(&run, options, &mut sink)?;
+    train_in(env, &run, options, &mut sink)?;
     Ok(accuracy)
 }
 
@@ -316,7 +323,7 @@ mod tests {
 
     #[test]
     fn tuning_is_not_offered_without_room_or_with_few_photos() {
-        let offered = |accuracy, photos| offer(&siglip(), accuracy, photos, 99, 1);
+        let offered = |accuracy, photos| offer(Env::process(), &siglip(), accuracy, photos, 99, 1);
         assert_eq!([offered(0.99, 5000), offered(0.6, MANY_PHOTOS - 1)], [None, None]);
     }
 }

@@ -7,14 +7,14 @@ use crate::{
     backbone::{FeaturesError, blob_of},
     cache::models::keep_model,
     data::{BYTE_CLASSES, BackboneId, Baseline, Data, Fold, counted, folds, label::class_sizes},
-    env::Env,
+    env::{Cancelled, Env},
     events::{Note, Stage, Topic},
     ff::Inline,
     model::{
         Fit, Model, ModelError, QuickTrial, RecordedProbabilities, leaves_choice_open, renew_start,
     },
     spec::{Run, Spec},
-    system::{context::Cancelled, pool::Pool},
+    system::pool::Pool,
     train::{
         config::{RunConfig, SpecArgsError},
         prepare::{
@@ -55,7 +55,7 @@ pub(in crate::train::prepare) fn add_to(
     let pool = session.env.pool();
     let watch = session.stage_watch();
     let epochs = epochs_for_margin(config, &tuning, &quick);
-    let (trial, validation) = match validate(&quick, &fold, epochs, &pool, &watch) {
+    let (trial, validation) = match validate(session.env, &quick, &fold, epochs, &pool, &watch) {
         Ok(validated) => validated,
         Err(error) => return do_without(session, error, tuning, weights),
     };
@@ -73,12 +73,13 @@ pub(in crate::train::prepare) fn add_to(
         return Ok(quick);
     }
 
-    let model = match train(&quick, &pool, &watch) {
+    let model = match train(session.env, &quick, &pool, &watch) {
         Ok(model) => model,
         Err(error) => return do_without(session, error, tuning, weights),
     };
     let validation = config.averages(&quick.spec).then_some(&validation);
-    let file = model.to_baseline_file(&quick.data, None, validation).map_err(not_kept)?;
+    let file =
+        model.to_baseline_file(session.env, &quick.data, None, validation).map_err(not_kept)?;
     let tuning = record(session, config, tuning, &quick, fold, &file, Some(trial))?;
     freeze_weights(session, tuning, weights)
 }
@@ -159,7 +160,7 @@ pub(super) fn record(
     }
 
     let id = BackboneId::of(file);
-    keep_model(blob_of(&id), file).map_err(not_kept)?;
+    keep_model(session.env, blob_of(&id), file).map_err(not_kept)?;
 
     let is_late = trial.is_none();
     let QuickTrial { errors, correct, margin } = trial.unwrap_or_default();
@@ -187,6 +188,7 @@ pub(super) fn not_kept(error: impl std::error::Error) -> FeaturesError {
 
 /// Trains without the held-out photos, and answers them.
 pub(super) fn validate(
+    env: &Env,
     quick: &Run,
     fold: &Fold,
     epochs_for_margin: Option<u64>,
@@ -195,7 +197,8 @@ pub(super) fn validate(
 ) -> Result<(QuickTrial, RecordedProbabilities), TrialError> {
     let after_epoch = count_epochs(quick, 0, watch);
     let training = TrainingFold::new(&quick.data, fold);
-    let answers = pool.inside(|| training.run(quick, quick.spec.epochs, pool, &after_epoch))?;
+    let answers =
+        pool.inside(|| training.run(env, quick, quick.spec.epochs, pool, &after_epoch))?;
     if !quick.spec.target().is_class() {
         let outputs = answers.into_validation().outputs(quick.spec.target());
         // Only the choice between two models of classes reads these figures.
@@ -214,9 +217,14 @@ pub(super) fn validate(
     Ok((trial, RecordedProbabilities::of(&calibrated.mapv(|probability| probability as f32))))
 }
 
-pub(super) fn train(quick: &Run, pool: &Pool, watch: &StageWatch<'_>) -> Result<Model, TrialError> {
+pub(super) fn train(
+    env: &Env,
+    quick: &Run,
+    pool: &Pool,
+    watch: &StageWatch<'_>,
+) -> Result<Model, TrialError> {
     let after_epoch = count_epochs(quick, 1, watch);
-    let network = pool.inside(|| fit_network(quick, pool, &after_epoch))?;
+    let network = pool.inside(|| fit_network(env, quick, pool, &after_epoch))?;
     Ok(Model::finished(quick.spec.clone(), network))
 }
 
@@ -241,7 +249,7 @@ fn flawless_photos(env: &Env, quick: &Run, pool: &Pool) -> Result<Option<usize>,
     let folds = Vec::from_iter(quick.data.folds(cross_validation::FOLDS));
     let correct = pool.map(&folds, |fold| {
         let training = TrainingFold::new(&quick.data, fold);
-        match training.run(quick, quick.spec.epochs, &Inline, &|| env.check()) {
+        match training.run(env, quick, quick.spec.epochs, &Inline, &|| env.check()) {
             Ok(answers) => Ok(answers.into_classes().correct()),
             Err(TrialError::Failed) => Ok(0),
             Err(TrialError::Cancelled) => Err(Cancelled),

@@ -3,12 +3,12 @@
 use crate::{
     backbone::{Backbone, least_resolution},
     data::BackboneId,
-    env::Env,
+    env::{Cancelled, Env},
     events::Stage,
     ff::{Kernel, Pretrained},
     model::OodDetector,
     spec::{Run, Spec, pretrained_of, tuning_effort},
-    system::{context::Cancelled, pool::Pool},
+    system::pool::Pool,
     train::prepare::{
         fallback::UnlessCancelled as _, forecast::macs, session::Session, work::Work,
     },
@@ -26,20 +26,22 @@ pub(crate) fn passes(pretrained: Pretrained) -> f64 {
 
 /// The side and the epochs without flags.
 fn usual_effort(pretrained: Pretrained, photos: u32, side_of_files: usize) -> (usize, u64) {
-    let mut given = Spec::builder();
-    given.resolution = least_resolution(photos)
-        .filter(|_| pretrained.uses_lora() && pretrained.described().is_none());
-    tuning_effort(&given, pretrained, side_of_files, photos)
+    let mut settings = Spec::builder();
+    if pretrained.uses_lora() && pretrained.described().is_none() {
+        settings.resolution = least_resolution(photos);
+    }
+    tuning_effort(&settings, pretrained, side_of_files, photos)
 }
 
 /// Seconds on one thread for a photo's features of `other`, from the speed of a backbone that is here.
-pub(super) fn feature_seconds(other: &BackboneId, at_hand: &BackboneId) -> Option<f64> {
-    let seconds = Backbone::cached(at_hand).ok()?.seconds_per_photo(&Pool::new(1), at_hand);
+pub(super) fn feature_seconds(env: &Env, other: &BackboneId, at_hand: &BackboneId) -> Option<f64> {
+    let seconds = Backbone::cached_in(env, at_hand).ok()?.seconds_per_photo(&Pool::new(1), at_hand);
     Some(seconds * macs(other) / macs(at_hand))
 }
 
 /// Seconds on one thread for a whole tuning of the last network of `weights`.
 pub(crate) fn tuning_seconds(
+    env: &Env,
     weights: &BackboneId,
     at_hand: &BackboneId,
     photos: u32,
@@ -48,7 +50,7 @@ pub(crate) fn tuning_seconds(
     let network = weights.networks().last()?;
     let pretrained = pretrained_of(&network).for_tuning()?;
     let (side, epochs) = usual_effort(pretrained, photos, side_of_files);
-    let forward = feature_seconds(&network.weights().with_side(side), at_hand)?;
+    let forward = feature_seconds(env, &network.weights().with_side(side), at_hand)?;
     Some(passes(pretrained) * forward * f64::from(photos) * epochs as f64)
 }
 
@@ -61,10 +63,10 @@ fn photos_seen(spec: &Spec) -> f64 {
 }
 
 /// Seconds for a run with LoRA, from forward passes: timing its steps would delay every machine by seconds.
-pub(crate) fn lora_seconds(Run { spec, data, .. }: &Run, pool: &Pool) -> Option<f64> {
+pub(crate) fn lora_seconds(env: &Env, Run { spec, data, .. }: &Run, pool: &Pool) -> Option<f64> {
     let weights = spec.frozen_weights()?;
     let pretrained = spec.network.layers.pretrained()?;
-    let network = Backbone::cached(weights).ok()?;
+    let network = Backbone::cached_in(env, weights).ok()?;
     let id = weights.clone().with_side(spec.form.height);
     let scoring = SCORING_PASSES * f64::from(data.shape().test);
     let forward = network.seconds_per_photo(pool, &id);

@@ -75,7 +75,8 @@ pub(in crate::train::prepare) fn add_to(
     let inputs = encode(&quick, epochs_for_margin(config, &tuning, &quick)).map_err(not_kept)?;
     let run = record(session, config, tuning.clone(), &quick, fold, &inputs, None)?;
     let run = freeze_weights(session, run, weights)?;
-    if session.trusted_team().is_some_and(Team::has_room) || computed_baseline(&run.spec).is_some()
+    if session.trusted_team().is_some_and(Team::has_room)
+        || computed_baseline(session.env, &run.spec).is_some()
     {
         for stage in [Stage::Select, Stage::QuickModel, Stage::Profile] {
             session.progress.forecast(stage, 0.0);
@@ -131,16 +132,16 @@ pub(crate) fn fit(
     let (mut quick, epochs_for_margin) = decode(tuning, inputs).ok_or(TrialError::Failed)?;
     memory::require(needed_alone(&quick, 1, 1)).map_err(|_| TrialError::Failed)?;
 
-    calibrate(&mut quick, pool, watch)?;
+    calibrate(env, &mut quick, pool, watch)?;
     let file = quick_file(env, tuning, &quick, epochs_for_margin, pool, watch)?;
-    models::keep_computed(tuning.spec.run_id(), file.clone());
+    models::keep_computed(env, tuning.spec.run_id(), file.clone());
     Ok(file)
 }
 
 /// Trains the quick member of an ensemble again, for this process. Returns false if the tuning names another one.
 pub(crate) fn refit_quick_model(env: &Env, tuning: &Run, quick: &Run) -> bool {
     quick_file(env, tuning, quick, None, &env.pool(), &|_, _, _| Ok(()))
-        .is_ok_and(|file| adopt_baseline(&tuning.spec, file))
+        .is_ok_and(|file| adopt_baseline(env, &tuning.spec, file))
 }
 
 fn quick_file(
@@ -156,13 +157,13 @@ fn quick_file(
         .filter(|fold| fold.held_out == baseline.held_out)
         .ok_or(TrialError::Failed)?;
 
-    let (trial, validation) = validate(quick, &fold, epochs_for_margin, pool, watch)?;
-    let model = train(quick, pool, watch)?;
+    let (trial, validation) = validate(env, quick, &fold, epochs_for_margin, pool, watch)?;
+    let model = train(env, quick, pool, watch)?;
     let findings =
         if baseline.is_late { Some(findings(env, tuning, trial, pool, watch)?) } else { None };
 
     let validation = baseline.is_averaged.then_some(&validation);
-    let file = model.to_baseline_file(&quick.data, findings.as_ref(), validation);
+    let file = model.to_baseline_file(env, &quick.data, findings.as_ref(), validation);
     file.map(Bytes::from).map_err(|_| TrialError::Failed)
 }
 
@@ -174,7 +175,8 @@ fn findings(
     watch: &StageWatch<'_>,
 ) -> Result<LateFindings, TrialError> {
     let frozen = tuning.spec.frozen_weights().ok_or(TrialError::Failed)?;
-    let network = Backbone::cached(frozen).unless_cancelled()?.map_err(|_| TrialError::Failed)?;
+    let network =
+        Backbone::cached_in(env, frozen).unless_cancelled()?.map_err(|_| TrialError::Failed)?;
     let report = |done, of| watch(Stage::Profile, done, of);
     let detector = OodDetector::of_photos(frozen, &network, &tuning.data, pool, &report)?;
     tuning.data.check().map_err(|_| TrialError::Failed)?;

@@ -165,7 +165,7 @@ pub(super) fn begin_without_quick_model(
         return work.freeze_weights(tuning, weights);
     }
     if request.settings().features.is_none()
-        && let Some(flag) = request.config.rules_out_lora()
+        && let Some(flag) = request.config.rules_out_lora(work.env())
     {
         work.note(format!(
             "with this {flag} and no --features, {} is tuned instead of DINOv2 with LoRA, and is the result even if the quick model is better",
@@ -189,7 +189,7 @@ pub(crate) fn features_beside(
     settings.features = asked.cloned();
     settings.jpeg_photos = Some(tuned.quick_backbone().is_some_and(BackboneId::is_jpeg));
     settings.resolution = tuned.quick_backbone().and_then(resolution_of);
-    let weights = backbone::backbone_for(asked, &settings, &images, Fallback::Allowed)?
+    let weights = backbone::backbone_for(work.env(), asked, &settings, &images, Fallback::Allowed)?
         .ok_or(FeaturesError::NothingToTune)?;
     let settings = photos::choose_framing(work, &request.source, &images, &weights, &settings)?;
 

@@ -39,7 +39,7 @@ pub(in crate::train::prepare) fn freeze_weights(
         }));
     }
 
-    backbone::attach_frozen(&run.spec)?;
+    backbone::attach_frozen(session.env, &run.spec)?;
     Ok(run)
 }
 
@@ -60,5 +60,5 @@ fn profile(
 
     let watch = |done, of| progress.report(Stage::Profile, done, of);
     let pool = env.pool();
-    Ok(OodDetector::of_photos(id, &*Backbone::cached(id)?, &run.data, &pool, &watch)?)
+    Ok(OodDetector::of_photos(id, &*Backbone::cached_in(env, id)?, &run.data, &pool, &watch)?)
 }

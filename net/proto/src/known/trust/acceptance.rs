@@ -1,4 +1,4 @@
-//! Which announced results this peer accepts.
+//! Whether this peer audits, and which announced results it accepts.
 //!
 //! Rule: no announcement earns trust. A result of an unverified peer is accepted only if the peer holds
 //! its lease, and if this peer can recompute and undo it. Where that is impossible, the lease has to
@@ -6,12 +6,18 @@
 
 use std::collections::BTreeMap;
 
+use crate::known::Known;
+use crate::outbox::{Outbox, Signal};
+use crate::requests::MachineKey;
 use crate::{
-    Change, Checkpoint, Heartbeat, Lease, NodeId, ShardId, Task,
-    known::{Known, checkpoints::Entry},
-    outbox::{Outbox, Signal},
-    requests::MachineKey,
+    AUDIT_ALL, Change, Checkpoint, Correction, Heartbeat, Lease, NodeId, Role, ShardId, Task,
 };
+
+/// Finished chapters whose starting checkpoints are kept, at most.
+const MAX_HISTORY: u64 = 8;
+
+/// The byte limit for the kept starts of finished chapters. One chapter's are always kept.
+const HISTORY_BYTES: u64 = 64 << 20;
 
 /// The evidence for and against a peer's results.
 #[derive(Clone, Copy, Debug, Default)]
@@ -64,11 +70,14 @@ impl Known {
         record.is_verified = is_right;
         record.has_failed = !is_right;
         record.is_inherited = false;
+        if is_right {
+            return;
+        }
+
         let machine = record.machine;
         let records = &mut self.trust.records;
-        let heirs = records
-            .iter()
-            .filter(|(_, other)| !is_right && other.is_inherited && other.machine == machine);
+        let heirs =
+            records.iter().filter(|(_, other)| other.is_inherited && other.machine == machine);
         for heir in Vec::from_iter(heirs.map(|(id, _)| *id)) {
             records.entry(heir).is_verified = false;
         }
@@ -80,14 +89,15 @@ impl Known {
         for (worker, machine) in Vec::from_iter(workers) {
             let records = &mut self.trust.records;
             records.entry(worker).machine = Some(machine);
-            let of_machine =
-                || records.iter().filter(|(_, record)| record.machine == Some(machine));
-            if of_machine()
-                .any(|(id, record)| record.has_failed || *id == worker && record.is_verified)
+
+            let mut is_judged = false;
+            let mut has_verified_predecessor = false;
+            for (id, record) in records.iter().filter(|(_, record)| record.machine == Some(machine))
             {
-                continue;
+                is_judged |= record.has_failed || (*id == worker && record.is_verified);
+                has_verified_predecessor |= record.is_verified && !connected.contains_key(id);
             }
-            if of_machine().any(|(id, record)| record.is_verified && !connected.contains_key(id)) {
+            if has_verified_predecessor && !is_judged {
                 let record = records.entry(worker);
                 record.is_verified = true;
                 record.is_inherited = true;
@@ -119,16 +129,16 @@ impl Known {
         holder: NodeId,
     ) -> bool {
         let Checkpoint { shard, step, by, .. } = *checkpoint;
-        // A second result is only disputed, but in a federated run it could replace the first.
-        let is_harmless =
-            |known: &Entry| known.checkpoint.blob == checkpoint.blob || !self.plan.is_private();
-        let is_known = || {
-            self.checkpoints.at(shard, step).is_some_and(is_harmless)
-                || self.corrections.has_seen(checkpoint)
-        };
-        if self.takes_word_of(holder) || is_known() {
+        if self.takes_word_of(holder) || self.corrections.has_seen(checkpoint) {
             return true;
         }
+        // A second result is only disputed, but in a federated run it could replace the first.
+        if let Some(known) = self.checkpoints.at(shard, step)
+            && (known.checkpoint.blob == checkpoint.blob || !self.plan.is_private())
+        {
+            return true;
+        }
+
         let chapter = self.plan.chapter_ending(step);
         let is_owner = by == holder && self.owns(holder, shard, chapter);
         if !self.needs_proof() {
@@ -137,17 +147,14 @@ impl Known {
             let takes_part = is_owner || self.record_of(holder).is_senior;
             let is_conceded =
                 ends_run && self.trust.contradicted.contains(&(holder, checkpoint.blob.hash));
-            return is_conceded || takes_part && (!ends_run || self.has_start(shard, chapter));
+            return is_conceded || (takes_part && (!ends_run || self.has_start(shard, chapter)));
         }
-        let made_branch = |branch| {
-            self.changes
-                .at(chapter, shard, Some(branch))
-                .is_some_and(|entry| entry.change.by == holder)
-        };
+
         let is_whole = checkpoint.from != 0
             && self.plan.tasks_of(chapter).all(|task| self.leases.owner(task) == Some(holder));
-        let has_trained =
-            !self.plan.merged || is_whole || (0..self.plan.branches_of(chapter)).any(made_branch);
+        let has_trained = !self.plan.merged
+            || is_whole
+            || self.branch_changes(chapter, shard).any(|entry| entry.change.by == holder);
         is_owner && has_trained && self.can_undo(holder, shard, chapter)
     }
 
@@ -178,9 +185,11 @@ impl Known {
         if lease.owner == self.me || !self.needs_proof() || self.takes_word_of(lease.owner) {
             return true;
         }
-        let is_fenced = |old: &Lease| old.owner != lease.owner && old.term < lease.term;
-        let is_theft =
-            self.leases.get(lease.task).is_some_and(is_fenced) && self.is_taken(lease.task);
+        let fences = self
+            .leases
+            .get(lease.task)
+            .is_some_and(|old| old.owner != lease.owner && old.term < lease.term);
+        let is_theft = fences && self.is_taken(lease.task);
         !is_theft && !self.record_of(lease.owner).has_failed
     }
 
@@ -213,11 +222,10 @@ impl Known {
     ) -> bool {
         let Checkpoint { shard, step, by, .. } = *checkpoint;
         let chapter = self.plan.chapter_ending(step);
-        let is_unseen = |branch| self.changes.at(chapter, shard, Some(branch)).is_none();
         by != holder
             && by != self.me
             && self.is_verified(holder)
-            && (self.is_on_probation(by) || (0..self.plan.branches_of(chapter)).all(is_unseen))
+            && (self.is_on_probation(by) || self.branch_changes(chapter, shard).next().is_none())
     }
 
     /// A verified peer may have merged a stranger's branch that this one has refused or missed. It is checked here too,
@@ -259,9 +267,11 @@ impl Known {
         if !self.audits_enabled() || holder == self.me || is_echo {
             return;
         }
+
         if maker == holder && self.owns(maker, shard, chapter) {
             self.trust.records.entry(maker).is_active = true;
         }
+
         let record = self.record_of(maker);
         // It was met in mid-chapter. Its next first layer is cheaper to check.
         let can_wait = record.is_senior && self.plan.layer(shard) > 0;
@@ -270,7 +280,7 @@ impl Known {
         }
     }
 
-    /// In a federated run even the loser of a race for a lease may make the winning result.
+    /// Counts a federated peer that claims a lease as active: even the loser of the race may make the winning result.
     pub(in crate::known) fn note_lease(&mut self, lease: Lease, from: NodeId) {
         if self.plan.is_private() && lease.owner == from {
             self.trust.records.entry(from).is_active = true;
@@ -304,6 +314,7 @@ impl Known {
         if !self.checks_others() {
             return;
         }
+
         let far = chapter.saturating_add(self.plan.shard_count() as u64 + 2);
         let step = self.plan.chapter_start(far);
         let all = self.plan.shards().flat_map(|shard| self.checkpoints.of(shard));
@@ -312,7 +323,10 @@ impl Known {
         if tellers.is_empty() || tellers.iter().any(|id| *id == self.me || self.is_verified(*id)) {
             return;
         }
-        tellers.into_iter().for_each(|id| self.trust.records.entry(id).is_senior = false);
+
+        for id in tellers {
+            self.trust.records.entry(id).is_senior = false;
+        }
         for shard in self.plan.shards() {
             if let Some(end) = self.checkpoints.at(shard, self.plan.steps) {
                 self.trust.contradicted.insert((trainer, end.checkpoint.blob.hash));
@@ -320,15 +334,67 @@ impl Known {
         }
         self.forget_from(far, out);
     }
+
+    /// Whether results need more than their sender's word.
+    pub(crate) fn audits_enabled(&self) -> bool {
+        self.config.audit_percent > 0
+    }
+
+    pub(crate) fn checks_all(&self) -> bool {
+        self.config.audit_percent == AUDIT_ALL
+    }
+
+    /// Whether a chapter can be recomputed from its starts alone, without private data or tables.
+    pub(in crate::known) fn has_audits(&self) -> bool {
+        let plan = &self.plan;
+        plan.is_by_chapter() && !plan.is_private() && plan.feedback_shard().is_none()
+    }
+
+    /// Whether audits are both enabled and possible.
+    pub(crate) fn checks_others(&self) -> bool {
+        self.audits_enabled() && self.has_audits()
+    }
+
+    /// Whether this peer can recompute chapters. A machine that rounds differently is paused.
+    pub(crate) fn can_audit(&self) -> bool {
+        self.has_audits() && self.role == Role::Worker && !self.own.paused
+    }
+
+    /// Steps for which a used checkpoint is kept, in case its successor proves false.
+    pub(crate) fn history_steps(&self) -> u64 {
+        let is_over = self.own.complete.is_some() && !self.own.audits.is_open;
+        if is_over || !self.checks_others() {
+            return 0;
+        }
+        let chapter = self.plan.most_bytes.saturating_mul(self.plan.shard_count() as u64);
+        let chapters = HISTORY_BYTES / chapter.max(1);
+        chapters.clamp(1, MAX_HISTORY).saturating_mul(self.plan.chapter_steps)
+    }
+
+    /// Whether `claim` has the shards and steps of a chapter of this run.
+    pub(crate) fn is_correction(&self, claim: &Correction) -> bool {
+        let Correction { chapter, starts, ends, .. } = claim;
+        if !self.has_audits() || *chapter >= self.plan.chapters() {
+            return false;
+        }
+        let start = self.plan.chapter_start(*chapter);
+        let end = self.plan.chapter_start(chapter + 1);
+        let are_of = |list: &[Checkpoint], step| {
+            let cells = self.plan.model_shards().map(|shard| (shard, step));
+            cells.eq(list.iter().map(|checkpoint| (checkpoint.shard, checkpoint.step)))
+        };
+        let begins = if start == 0 { starts.is_empty() } else { are_of(starts, start) };
+        begins && are_of(ends, end)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        Config, Role, Span,
-        testing::{A, B, Scene, by_chapter, chain, chapter_lease, checkpoint, heartbeat, merged},
+    use crate::testing::{
+        A, B, Scene, by_chapter, chain, chapter_lease, checkpoint, heartbeat, merged,
     };
+    use crate::{Config, Span};
 
     fn scene() -> Scene {
         let config = Config { audit_percent: 5, ..Config::default() };

@@ -7,12 +7,10 @@ use std::rc::Rc;
 
 use crate::fake::shell::undone;
 use crate::sim::events::Event;
-use crate::sim::forecast::costs::Costs;
+use crate::sim::forecast::Costs;
 use crate::sim::machine::scorer::{Background, Scorer};
-use crate::sim::machine::speedometer::Speedometer;
 use crate::sim::machine::store::Store;
-use crate::sim::mathematics::digest::loss_micro;
-use crate::sim::mathematics::{Mathematics, blob};
+use crate::sim::mathematics::{Mathematics, blob, loss_micro};
 use crate::sim::rng::Rng;
 use crate::sim::scenario::Scenario;
 use crate::{BlobRef, Input, Merge, Output, Parts, RunPlan, ShardId};
@@ -24,7 +22,7 @@ const HONEST_CHAPTERS: u64 = 2;
 struct Shard {
     load: u64,
     step: u64,
-    /// As it was loaded.
+    /// The state as it was loaded.
     start: Vec<u8>,
     state: Vec<u8>,
 }
@@ -154,6 +152,7 @@ impl Trainer {
         } else {
             0
         };
+
         let luck = self.rng.between(1_000 - costs.spread, 1_000 + costs.spread);
         self.takes = (work * luck / self.speed).max(costs.least_us);
         self.stolen = 0;
@@ -167,8 +166,8 @@ impl Trainer {
         self.scoring.begin(Background::Score(Box::new(epoch)), us)
     }
 
-    /// Adds an audit that trains the shards of `plan` for these steps, and then gives `answer`. Returns as
-    /// [`Trainer::score`].
+    /// Adds an audit that trains the shards of `plan` for these steps, and then gives `answer`. Returns whether it is the
+    /// only background job.
     pub(crate) fn audit(
         &mut self,
         plan: &RunPlan,
@@ -178,11 +177,14 @@ impl Trainer {
     ) -> bool {
         let costs = &self.costs;
         let of = |list: &[u64], shard| Costs::of(list, plan, shard);
-        let ends = |shard| {
-            (2 + branches) * of(&costs.checkpoint, shard) + 2 * branches * of(&costs.change, shard)
-        };
-        let work: u64 =
-            plan.shards().map(|shard| steps * of(&costs.train, shard) + ends(shard)).sum();
+        let work: u64 = plan
+            .shards()
+            .map(|shard| {
+                steps * of(&costs.train, shard)
+                    + (2 + branches) * of(&costs.checkpoint, shard)
+                    + 2 * branches * of(&costs.change, shard)
+            })
+            .sum();
         self.scoring.begin(Background::Audit(answer), work * 1_000 / self.speed)
     }
 
@@ -217,21 +219,22 @@ impl Trainer {
         if let Output::Unload { shard } = &job {
             self.shards.remove(shard);
         }
+
         let mut finished = Finished::default();
         if let Some(Input::Trained { shard, step, .. }) = done {
             // Drawing labels multiplies nothing, and would make the machine seem slow.
-            let speedometer =
-                self.speedometer.as_mut().filter(|_| plan.feedback_shard() != Some(shard));
-            let speed =
-                speedometer.and_then(|speedometer| speedometer.add(plan.cost(shard), self.takes));
-            finished.speed = speed.map(Input::Speed);
+            if plan.feedback_shard() != Some(shard)
+                && let Some(speedometer) = &mut self.speedometer
+            {
+                finished.speed = speedometer.add(plan.cost(shard), self.takes).map(Input::Speed);
+            }
             finished.cell = Some((shard, step));
         }
         finished.answer = done.or_else(|| undone(&job, None));
         Ok(finished)
     }
 
-    /// `None` where the checkpoint was lost.
+    /// Carries out a load; `None` where the checkpoint was lost.
     fn load(&mut self, store: &Store, job: &Output) -> Result<Option<Input>, String> {
         let &Output::Load { shard, load, step, begin, checkpoint } = job else { return Ok(None) };
         let Some(read) = store.read(checkpoint.as_slice())? else { return Ok(None) };
@@ -259,7 +262,7 @@ impl Trainer {
         self.shards.get(&shard).filter(|loaded| loaded.load == load && can(loaded.step))
     }
 
-    /// `None` where the step is refused.
+    /// Trains a step; `None` where it is refused.
     fn train(
         &mut self,
         store: &mut Store,
@@ -270,8 +273,11 @@ impl Trainer {
         else {
             return Ok(None);
         };
-        let can = |done| plan.can_train(shard, done, step);
-        let Some(loaded) = self.loaded(shard, load, can) else { return Ok(None) };
+        let Some(loaded) = self.loaded(shard, load, |done| plan.can_train(shard, done, step))
+        else {
+            return Ok(None);
+        };
+
         let mathematics = Rc::clone(&self.mathematics);
         let Some(read) = store.read(inputs)? else { return Ok(None) };
         let mut named = inputs.iter().zip(&read);
@@ -281,14 +287,18 @@ impl Trainer {
         let inputs = read;
         let Some(table) = store.read(feedback.as_slice())? else { return Ok(None) };
         let table = table.first().copied();
+
         let (state, bytes) = mathematics.train(shard, step, &loaded.state, &inputs, table);
         let batch = emit.then(|| keep(&*mathematics, store, bytes));
         let start = loaded.start.clone();
         let checkpoint = checkpoint.then(|| {
-            let made = || mathematics.change(shard, &start, &state);
-            let mut told = if plan.merges(shard) { made() } else { state.clone() };
+            let mut told = if plan.merges(shard) {
+                mathematics.change(shard, &start, &state)
+            } else {
+                state.clone()
+            };
             let is_free = self.cheats_from_the_start
-                || shard == ShardId(0) && step >= HONEST_CHAPTERS * plan.chapter_steps;
+                || (shard == ShardId(0) && step >= HONEST_CHAPTERS * plan.chapter_steps);
             // Honest machines draw nothing here, which keeps their seeds stable.
             if is_free && self.cheats > 0 && self.rng.hit(self.cheats) {
                 // Well-formed, and wrong.
@@ -303,7 +313,7 @@ impl Trainer {
         Ok(Some(Input::Trained { shard, load, step, batch, checkpoint }))
     }
 
-    /// `None` where something is lost.
+    /// Carries out a merge; `None` where an input is lost.
     fn merge(
         &mut self,
         store: &mut Store,
@@ -313,11 +323,12 @@ impl Trainer {
         let Output::Merge { shard, step, from, start, ref parts } = *job else { return Ok(None) };
         let Some(read) = store.read(start.as_slice())? else { return Ok(None) };
         let Some(changes) = store.read(parts.hashes())? else { return Ok(None) };
-        let initial = || self.mathematics.initial(shard);
-        let begin = read.first().map_or_else(initial, |bytes| bytes.to_vec());
+        let begin =
+            read.first().map_or_else(|| self.mathematics.initial(shard), |bytes| bytes.to_vec());
         if !self.mathematics.is_state(shard, from, &begin) {
             return Ok(Some(Input::Merged { shard, step, outcome: Merge::Refused(start) }));
         }
+
         let made = match parts {
             Parts::Branches(_) => self.mathematics.merge(shard, step, &begin, &changes),
             Parts::Means(_) => self.follow(plan, shard, from, begin, &changes),
@@ -351,7 +362,7 @@ impl Trainer {
         Ok((state, last))
     }
 
-    /// `None` where the step is refused.
+    /// Refreshes a step; `None` where it is refused.
     fn refresh(
         &mut self,
         store: &mut Store,
@@ -361,8 +372,10 @@ impl Trainer {
         let Output::Refresh { shard, load, step, ref inputs, feedback } = *job else {
             return Ok(None);
         };
-        let can = |done| plan.can_refresh(shard, done, step);
-        let Some(loaded) = self.loaded(shard, load, can) else { return Ok(None) };
+        let Some(loaded) = self.loaded(shard, load, |done| plan.can_refresh(shard, done, step))
+        else {
+            return Ok(None);
+        };
         let Some(inputs) = store.read(inputs)? else { return Ok(None) };
         let Some(table) = store.read(feedback.as_slice())? else { return Ok(None) };
         let mathematics = Rc::clone(&self.mathematics);
@@ -376,4 +389,73 @@ fn keep(mathematics: &dyn Mathematics, store: &mut Store, bytes: Vec<u8>) -> Blo
     let blob = blob(mathematics, &bytes);
     store.insert(blob.hash, bytes);
     blob
+}
+
+/// Steps between two reports of the speed.
+const STEPS: u64 = 32;
+
+/// Share of the newest measurement in the reported speed, percent.
+const NEWEST_PERCENT: u64 = 20;
+
+/// A speed below a third of the last one is believed after this long, besides the longest step, microseconds.
+const DROP_US: u64 = 1_000_000;
+
+/// The speed of a trainer, measured as a real one measures it.
+///
+/// It is reported every few steps and smoothed, so that one slow step moves no shard.
+#[derive(Debug, Default)]
+pub(crate) struct Speedometer {
+    steps: u64,
+    /// Thousands of multiply-accumulates.
+    work: u64,
+    us: u64,
+    longest_us: u64,
+    /// The speed in millions of multiply-accumulates a second; 0 before the first report.
+    reported: u64,
+}
+
+impl Speedometer {
+    /// Whether there was no step since the last report.
+    pub(crate) fn is_blank(&self) -> bool {
+        self.steps == 0
+    }
+
+    /// Adds a step of `work` thousands of multiply-accumulates; returns the speed when a report is
+    /// due.
+    pub(crate) fn add(&mut self, work: u64, us: u64) -> Option<u64> {
+        self.steps += 1;
+        self.work += work;
+        self.us += us;
+        self.longest_us = self.longest_us.max(us);
+        let measured = self.work * 1_000 / self.us.max(1);
+        let has_dropped = self.us - self.longest_us >= DROP_US && measured < self.reported / 3;
+        if self.steps < STEPS && !has_dropped {
+            return None;
+        }
+        self.reported = match self.reported {
+            old if old == 0 || has_dropped => measured,
+            old => (old * (100 - NEWEST_PERCENT) + measured * NEWEST_PERCENT) / 100,
+        };
+        self.steps = 0;
+        self.work = 0;
+        self.us = 0;
+        self.longest_us = 0;
+        Some(self.reported.max(1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_is_due_now_and_then_and_follows_slowly() {
+        let mut speedometer = Speedometer::default();
+        let mut reports = |us| -> Vec<u64> {
+            (0..2 * STEPS).filter_map(|_| speedometer.add(1_000, us)).collect()
+        };
+        assert_eq!(reports(10_000), [100, 100]);
+        assert_eq!(reports(5_000), [120, 136]);
+        assert!(speedometer.is_blank());
+    }
 }

@@ -4,8 +4,7 @@
 //! another batch than the sequential run reads, ends with other bytes. So "the same model" can be
 //! checked for every checkpoint that is ever announced.
 
-use crate::sim::mathematics::Mathematics;
-use crate::sim::mathematics::digest::mix;
+use crate::sim::mathematics::{Mathematics, mix};
 use crate::{Hash, ShardId};
 
 /// Bytes that an activation batch carries besides its hash.
@@ -63,8 +62,7 @@ impl Mathematics for FakeTraining {
         start: &[u8],
         changes: &[&[u8]],
     ) -> Result<(Vec<u8>, Vec<u8>), usize> {
-        let bad = |bytes: &&[u8]| !bytes.starts_with(CHANGE);
-        if let Some(bad) = changes.iter().position(bad) {
+        if let Some(bad) = changes.iter().position(|bytes| !bytes.starts_with(CHANGE)) {
             return Err(bad);
         }
         let mean = match changes {

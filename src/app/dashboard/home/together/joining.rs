@@ -7,6 +7,7 @@ use super::helper::{Helper, JoinTarget};
 use crate::{
     app::dashboard::home::{PageError, session::Session},
     data::counted,
+    env::Env,
     node::{
         JoinError, Network,
         description::{Invitation, contributing_line, is_invitation},
@@ -21,7 +22,7 @@ use crate::{
     store::kept::choice::check_id_prefix,
 };
 
-/// A thread of its own is outside the server's runtime.
+/// Runs `work` on a thread of its own, which is outside the server's runtime.
 fn on_network<T: Send>(
     work: impl AsyncFnOnce() -> Result<T, JoinError> + Send,
 ) -> Result<T, PageError> {
@@ -44,14 +45,15 @@ fn of_run(run: &FoundRun) -> Value {
     })
 }
 
-/// Listening takes a few seconds. This machine's own invitation is left out.
+/// The runs and invitations on the network. Listening takes a few seconds. This machine's own invitation is left out.
 pub(in crate::app::dashboard::home) fn runs(
     session: &Session,
     secret: Option<&str>,
 ) -> Result<Value, PageError> {
     let network = on_any_port(&session.host().with_secret(secret)?);
     let Discovery { runs, locked, invitations, .. } =
-        on_network(async || discover_runs(&network).await)?;
+        on_network(async || discover_runs(Env::process(), &network).await)?;
+
     let own = session.invitation().and_then(|invitation| invitation.node());
     let others = invitations.iter().filter(|invitation| Some(invitation.host) != own);
     let invited = others.map(|invitation| {
@@ -61,16 +63,16 @@ pub(in crate::app::dashboard::home) fn runs(
             "run": invitation.id.to_string(), "words": format!("{} invites you to add photos to {}", invitation.host_name, invitation.name), "finished": false,
         })
     });
-    let is_apart = |run: &&FoundRun| {
+    let apart = runs.iter().filter(|run| {
         invitations.iter().all(|invitation| Some(&invitation.name) != run.name().as_ref())
-    };
+    });
     let locked = locked.iter().map(|at| {
         json!({
             "about": format!("a locked run at {at}"), "join": "ffp2p join --secret", "kind": "locked", "name": null,
             "run": null, "words": format!("The machine at {at} needs a secret"), "finished": false,
         })
     });
-    Ok(invited.chain(runs.iter().filter(is_apart).map(of_run)).chain(locked).collect())
+    Ok(invited.chain(apart.map(of_run)).chain(locked).collect())
 }
 
 /// A project with the invitation's classes. The same one serves later invitations of this name and host.
@@ -81,12 +83,14 @@ fn project_for(
 ) -> Result<Project, PageError> {
     let classes = on_network(async || {
         let mut member =
-            Member::connect(invitation.clone(), network.clone(), None, |_| false).await?;
+            Member::connect(Env::process(), invitation.clone(), network.clone(), None, |_| false)
+                .await?;
         let classes = member.classes().await;
         member.leave().await;
         Ok(classes)
     })?;
     let classes = classes.ok_or_else(gone)?;
+
     session.change(|| {
         let key = format!("{} {}", invitation.host_name, invitation.name);
         let project = session.projects().for_invitation(&invitation.name, &key)?;
@@ -100,7 +104,7 @@ fn gone() -> PageError {
     PageError::Usage("that is not on this network any more; look again".to_owned())
 }
 
-/// Returns the name of the project whose photos are contributed, if any.
+/// Joins a run or an invitation. Returns the name of the project whose photos are contributed, if any.
 pub(in crate::app::dashboard::home) fn join(
     session: &Session,
     id: String,
@@ -112,14 +116,16 @@ pub(in crate::app::dashboard::home) fn join(
     let mut target = JoinTarget::Run { id: id.clone() };
     let mut name = None;
     if Hash::from_hex(&id).is_some_and(is_invitation) {
-        let around = on_network(async || discover_runs(&network).await)?;
+        let around = on_network(async || discover_runs(Env::process(), &network).await)?;
         let invitation = around.invitation(Some(&id))?.ok_or_else(gone)?;
         let project =
-            with_photos.then(|| project_for(session, &invitation, &network)).transpose()?;
+            if with_photos { Some(project_for(session, &invitation, &network)?) } else { None };
         name = project.as_ref().map(|project| project.name().to_owned());
         target = JoinTarget::Invitation { id, host: invitation.host_name, project };
     }
-    replace(session, Some(target), secret).map(|()| name)
+
+    replace(session, Some(target), secret)?;
+    Ok(name)
 }
 
 pub(in crate::app::dashboard::home) fn help_with_any(
@@ -136,6 +142,8 @@ fn replace(
 ) -> Result<(), PageError> {
     let mut helper = session.helper();
     *helper = None;
-    *helper = target.map(|target| Helper::start(target, secret, session.host())).transpose()?;
+    if let Some(target) = target {
+        *helper = Some(Helper::start(target, secret, session.host())?);
+    }
     Ok(())
 }

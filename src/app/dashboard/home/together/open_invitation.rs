@@ -1,4 +1,6 @@
 //! An open invitation: its link, who has come, and what its machines are told.
+//!
+//! Rule: it is on disk only until the user ends the invitation, and counts only for a day.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,6 +28,7 @@ use crate::{
         },
     },
     data::BackboneId,
+    env::Env,
     node::{
         description::contributing_line,
         invitation::{
@@ -72,7 +75,7 @@ pub(in crate::app::dashboard::home) struct OpenInvitation {
     at: SocketAddr,
     wrong_codes: AtomicUsize,
     weights: BackboneId,
-    /// `None` once it has ended.
+    /// `None` once the invitation has ended.
     inviter: RwLock<Option<Inviter>>,
     state: Mutex<State>,
     names: Mutex<BTreeMap<IpAddr, usize>>,
@@ -82,13 +85,13 @@ pub(in crate::app::dashboard::home) struct OpenInvitation {
 }
 
 fn host_state(project: &Project, weights: &BackboneId, state: &State) -> HostState {
-    let class = |class: crate::project::Class| Class {
+    let classes = project.classes_without_photos().into_iter().map(|class| Class {
         id: class.id,
         name: class.name,
         folder: class.folder,
-    };
+    });
     HostState {
-        classes: project.classes_without_photos().into_iter().map(class).collect(),
+        classes: classes.collect(),
         backbone: project.contributors_backbone(weights),
         receipts: state.receipts.clone(),
         round: state.round.as_ref().map(|held| held.round.clone()),
@@ -106,8 +109,12 @@ impl OpenInvitation {
         let weights = project.weights();
         let name = run_name(project);
         project.choose_backbone(&weights)?;
-        let inviter =
-            Inviter::start(network, &name, host_state(project, &weights, &State::default()))?;
+        let inviter = Inviter::start(
+            Env::process(),
+            network,
+            &name,
+            host_state(project, &weights, &State::default()),
+        )?;
         Ok(Self {
             saved: Mutex::new(saved),
             name,
@@ -122,15 +129,17 @@ impl OpenInvitation {
         })
     }
 
-    /// Tells its machines, and frees its port.
+    /// Ends the invitation: tells its machines, and frees its port.
     pub(in crate::app::dashboard::home) fn end(&self) {
         let inviter = self.inviter.write().take();
         drop(inviter);
     }
 
-    /// Frees its port. Its machines are not told, so they wait for it to open again.
+    /// Frees the invitation's port. Its machines are not told, so they wait for it to open again.
     pub(in crate::app::dashboard::home) fn suspend(&self) {
-        self.inviter.write().take().into_iter().for_each(Inviter::vanish);
+        if let Some(inviter) = self.inviter.write().take() {
+            inviter.vanish();
+        }
     }
 
     fn with_inviter<T: Default>(&self, work: impl FnOnce(&Inviter) -> T) -> T {
@@ -199,7 +208,11 @@ impl OpenInvitation {
 
     /// Remembers for the host's page whether its disk has refused a contribution.
     pub(super) fn note<T>(&self, kept: Result<T, ProjectError>) -> Result<T, ProjectError> {
-        kept.inspect(|_| *self.problem.lock() = None).inspect_err(|error| self.note_fault(error))
+        match &kept {
+            Ok(_) => *self.problem.lock() = None,
+            Err(error) => self.note_fault(error),
+        }
+        kept
     }
 
     pub(super) fn note_fault(&self, error: &ProjectError) {
@@ -228,6 +241,7 @@ impl OpenInvitation {
         let mut state = self.state.lock();
         let members = self.members();
         state.receipts.retain(|id, _| members.iter().any(|member| member.id == *id));
+
         for ConnectedMember { id, name, .. } in members {
             let mut receipt = state.receipts.get(&id).cloned().unwrap_or_default();
             if !state.receipts.contains_key(&id)
@@ -239,6 +253,7 @@ impl OpenInvitation {
                     Err(error) => receipt.refusal = Some(in_words(&error)),
                 });
             }
+
             if let Some(machine) = project.contributor(&id) {
                 receipt.refusal.take_if(|refusal| refusal == TAKEN_OUT);
                 if let Some((blob, bytes)) = self.with_inviter(|inviter| inviter.take_upload(&id)) {
@@ -281,6 +296,7 @@ impl OpenInvitation {
     ) -> HeldRound {
         let same = earlier.filter(|held| held.round.key == node.peer);
         let HeldRound { mut round, hold_ends } = same.unwrap_or_else(|| new_round(node, training));
+
         let is_awaited = |member: &ConnectedMember| {
             member.answered.as_ref() != Some(&round.key)
                 && (round.photos.contains_key(&member.id) || !member.has_photos)
@@ -289,10 +305,12 @@ impl OpenInvitation {
             training.release();
         }
         round.has_begun = !training.is_held();
+
         // Without a review on disk, each call would try to make one.
-        let has_review =
-            || training.phase() == Phase::Serving && training.project().reviewed_photos().is_some();
-        if round.scores.is_none() && has_review() {
+        if round.scores.is_none()
+            && training.phase() == Phase::Serving
+            && training.project().reviewed_photos().is_some()
+        {
             round.scores = training.project().room_scores().ok();
         }
         HeldRound { round, hold_ends }
@@ -327,19 +345,17 @@ pub(super) fn in_words(error: &ProjectError) -> String {
     text.clone()
 }
 
-// FOLDED: What opens an invitation again after a restart, under the same addresses.
-// FOLDED: Rule: it is on disk only until the user ends the invitation, and counts only for a day.
-
-/// Who starts ffp2p later than this has forgotten the invitation.
-const MAX_AGE: Duration = Duration::from_secs(24 * 3600);
+/// A saved invitation that is older is not opened again: its host has forgotten it.
+const MAX_SAVED_AGE: Duration = Duration::from_secs(24 * 3600);
 
 /// The letters of the address that people type.
 pub(super) const CODE_LENGTH: usize = 6;
 
+/// What opens an invitation again after a restart, under the same addresses.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(super) struct SavedInvitation {
     pub(super) project_id: String,
-    /// The project's name when it began.
+    /// The project's name when the invitation began.
     pub(super) project_name: String,
     /// The end of the link.
     pub(super) token: String,
@@ -350,7 +366,7 @@ pub(super) struct SavedInvitation {
     began: SystemTime,
 }
 
-fn path(projects: &Projects) -> PathBuf {
+fn saved_path(projects: &Projects) -> PathBuf {
     projects.path().join(".invitation")
 }
 
@@ -367,22 +383,22 @@ impl SavedInvitation {
     }
 
     pub(super) fn load(projects: &Projects) -> Option<Self> {
-        let saved: Self = serde_json::from_slice(&fs::read(path(projects)).ok()?).ok()?;
+        let saved: Self = serde_json::from_slice(&fs::read(saved_path(projects)).ok()?).ok()?;
         let is_whole = saved.token.len() == PASSWORD_LENGTH && saved.code.len() == CODE_LENGTH;
-        (is_whole && saved.began.elapsed().is_ok_and(|age| age < MAX_AGE)).then_some(saved)
+        (is_whole && saved.began.elapsed().is_ok_and(|age| age < MAX_SAVED_AGE)).then_some(saved)
     }
 
-    /// If that fails, the invitation only ends with ffp2p.
+    /// Writes the invitation to disk. If that fails, it only lasts until ffp2p ends.
     pub(super) fn save(&self, projects: &Projects) {
         let json = serde_json::to_vec(self).unwrap_or_default();
-        if let Err(error) = replace_private(&path(projects), &json) {
+        if let Err(error) = replace_private(&saved_path(projects), &json) {
             tracing::warn!(%error, "the invitation will not outlive a restart");
-            forget(projects);
+            forget_saved(projects);
         }
     }
 }
 
-pub(in crate::app::dashboard::home) fn forget(projects: &Projects) {
+pub(in crate::app::dashboard::home) fn forget_saved(projects: &Projects) {
     // There may be none.
-    let _ = fs::remove_file(path(projects));
+    let _ = fs::remove_file(saved_path(projects));
 }

@@ -10,20 +10,13 @@ use super::{
     listing::{Inventory, ListedFile, Seen, Survey},
 };
 use crate::{
-    contents::{
-        endings::{is_heic, is_legacy_image},
-        medium::Medium,
-        names::{UNSURE_FOLDER, is_ignored},
-    },
+    compat::Behaviour,
+    contents::names::{Medium, UNSURE_FOLDER, is_basic_image, is_heic, is_ignored},
     error::DataError,
     formats::tree::{Address, Entry, FileTree, Kind},
     label::MAX_CLASSES,
     limits::{MAX_FOLDERS, MAX_IMAGES, is_exceeded},
-    source::{
-        choices::LabelSource,
-        hints::{Hints, Rules},
-        remark::Remark,
-    },
+    source::{choices::LabelSource, hints::Hints, remark::Remark},
     summary::{counted, listed},
     text::{NameIndex, has_word, shown, shown_bytes, words},
 };
@@ -54,14 +47,13 @@ enum Fate {
 
 struct Walk<'a> {
     tree: &'a FileTree,
-    rules: Rules,
+    behaviour: Behaviour,
     /// Whether the name of an image begins with the folders around its class.
     is_nested: bool,
     left: UnusedFiles,
     has_variants: bool,
     /// Whether a folder that cannot be listed stands among the files, where reading it fails in its turn.
     keeps_unreadable: bool,
-    takes_heic: bool,
     folders: usize,
     seen: Seen,
     /// Collects the lists of labels, if they are wanted.
@@ -81,14 +73,14 @@ pub(super) fn by_folders(
     test_only: bool,
     hints: &Hints,
 ) -> (Result<Inventory, DataError>, Seen) {
-    let mut walk = Walk::new(tree, hints.rules);
+    let mut walk = Walk::new(tree, *hints.behaviour());
     let found = inventory(&mut walk, test_only, hints);
     walk.seen.is_unclear = matches!(&found, Err(DataError::Table { .. }));
     (found, walk.seen)
 }
 
 pub(super) fn survey(tree: &FileTree, hints: &Hints) -> Result<Survey, DataError> {
-    let mut walk = Walk { lists: Some(Vec::new()), ..Walk::new(tree, hints.rules) };
+    let mut walk = Walk { lists: Some(Vec::new()), ..Walk::new(tree, *hints.behaviour()) };
     let mut images = Vec::new();
     walk.folder(&mut vec![tree.root()], &[], 0, &mut images)?;
     Ok(Survey { images, lists: walk.lists.unwrap_or_default(), left: walk.left })
@@ -100,7 +92,10 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
     let layout = layout::find(tree, test_only, hints, &mut walk.seen.has_fault)?;
     walk.is_nested = layout.is_nested();
     let Layout { splits: [train, test], prefixes, others, mut remarks } = layout;
-    others.iter().for_each(|entry| walk.leave_out(&entry.name, entry.kind));
+    for entry in &others {
+        walk.leave_out(&entry.name, entry.kind);
+    }
+
     let first = usize::from(train.is_none());
     let has_test = test.is_some();
     walk.seen.is_in_split = matches!(prefixes[first].as_str(), "train/" | "test/");
@@ -114,6 +109,7 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
     if first == 1 {
         walk.seen.classes.clone_from(&splits[1].classes);
     }
+
     // Evaluation needs no training images.
     for ((prefix, split), is_needed) in prefixes.iter().zip(&splits).zip([!test_only, has_test]) {
         if is_needed && split.images.is_empty() {
@@ -121,6 +117,7 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
             return Err(tree.layout_error(format!("no {noun} in {prefix}<class>/{unused}")));
         }
     }
+
     let mut classes = splits[first].classes.clone();
     if test_only {
         // An evaluation names the classes that its model lacks.
@@ -128,6 +125,7 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
         let new = splits[1].classes.iter().filter(|name| known.position(name).is_none());
         classes.extend(new.cloned().collect::<Vec<_>>());
     }
+
     // One class is enough to evaluate on, but not to train on.
     let least = if test_only { 1 } else { 2 };
     if !(least..=MAX_CLASSES).contains(&classes.len()) {
@@ -137,6 +135,7 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
             "{found} in {prefix}, where {least} to {MAX_CLASSES} are needed"
         )));
     }
+
     let tested = (has_test && prefixes[1] != "test/")
         .then(|| format!("the test {noun}s are those in {}", prefixes[1]));
     let empty = empty_classes(&classes, &splits[first].images);
@@ -161,9 +160,10 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
 /// All samples by their whole paths, regardless of the layout.
 pub(crate) fn all_files(
     tree: &FileTree,
-    rules: Rules,
+    behaviour: Behaviour,
 ) -> Result<(Vec<ListedFile>, UnusedFiles), DataError> {
-    let mut walk = Walk { keeps_unreadable: true, takes_heic: true, ..Walk::new(tree, rules) };
+    let behaviour = Behaviour { reads_heic: true, ..behaviour };
+    let mut walk = Walk { keeps_unreadable: true, ..Walk::new(tree, behaviour) };
     let mut images = Vec::new();
     walk.folder(&mut vec![tree.root()], &[], 0, &mut images)?;
     if walk.left.folders().next().is_some() {
@@ -175,7 +175,7 @@ pub(crate) fn all_files(
 /// Counts the files that are neither `used` nor left out so far, so that the numbers add up to what the tree has.
 pub(super) fn settle(tree: &FileTree, left: &mut UnusedFiles, used: usize) {
     let tree = tree.with_medium(Medium::Nothing);
-    let mut walk = Walk::new(&tree, Rules::Current);
+    let mut walk = Walk::new(&tree, Behaviour::default());
     // Past the limit of folders, the unused ones are only named.
     drop(walk.folder(&mut vec![tree.root()], &[], 0, &mut Vec::new()));
     left.settle(walk.left.total().saturating_sub(used));
@@ -223,14 +223,13 @@ fn label(
 }
 
 impl<'a> Walk<'a> {
-    fn new(tree: &'a FileTree, rules: Rules) -> Self {
+    fn new(tree: &'a FileTree, behaviour: Behaviour) -> Self {
         Self {
             tree,
-            rules,
+            behaviour,
             is_nested: false,
             left: UnusedFiles::default(),
             keeps_unreadable: false,
-            takes_heic: rules.take_heic(),
             has_variants: false,
 
             folders: 0,
@@ -246,24 +245,26 @@ impl<'a> Walk<'a> {
         hints: &Hints,
     ) -> Option<Remark> {
         let tested = BTreeSet::from_iter(splits[1].iter().map(|member| member.entry.name.clone()));
-        let may_lack_labels = hints.is_current()
+        let may_lack_labels = self.behaviour.finds_unlabelled
             && hints.labels != Some(LabelSource::Folders)
             && (!tested.is_empty() || self.tree.medium().has_texts());
-        let lacks_labels = |Member { entry, .. }: &mut Member| {
-            let name = String::from_utf8_lossy(&entry.name).into_owned();
-            let is_named = name == UNSURE_FOLDER && hints.is_since_v04()
-                || may_lack_labels
-                    && has_word(UNLABELLED, &words(&name).concat())
-                    && !tested.contains(&entry.name);
-            entry.kind == Kind::Folder && is_named && !hints.classes.contains(&name)
-        };
-        let found = Vec::from_iter(
-            splits
-                .iter_mut()
-                .flat_map(|members| members.extract_if(.., lacks_labels))
-                .map(|member| member.entry.name),
-        );
-        found.iter().for_each(|name| self.leave_out(name, Kind::Folder));
+
+        let mut found = Vec::new();
+        for members in splits {
+            let unlabelled = members.extract_if(.., |Member { entry, .. }| {
+                let name = String::from_utf8_lossy(&entry.name).into_owned();
+                let is_named = (name == UNSURE_FOLDER && self.behaviour.skips_unsure_folder)
+                    || (may_lack_labels
+                        && has_word(UNLABELLED, &words(&name).concat())
+                        && !tested.contains(&entry.name));
+                entry.kind == Kind::Folder && is_named && !hints.classes.contains(&name)
+            });
+            found.extend(unlabelled.map(|member| member.entry.name));
+        }
+
+        for name in &found {
+            self.leave_out(name, Kind::Folder);
+        }
         let name = shown_bytes(found.iter().find(|name| *name != UNSURE_FOLDER.as_bytes())?);
         Some(Remark::NewerLayout(format!(
             "{name}/ is taken for samples without a label (--labels folders makes it a class)"
@@ -274,17 +275,18 @@ impl<'a> Walk<'a> {
         self.lists.as_ref().is_some_and(|lists| lists.len() < MAX_LISTS) && is_list(name)
     }
 
-    /// That of an entry within a class, as far as its name and kind tell.
+    fn reads_format(&self, image: &[u8]) -> bool {
+        (self.behaviour.reads_more_image_formats || is_basic_image(image))
+            && (self.behaviour.reads_heic || !is_heic(image))
+    }
+
+    /// The fate of an entry within a class, as far as its name and kind tell.
     fn fate(&self, name: &[u8], kind: Kind) -> Fate {
         let medium = self.tree.medium();
-        let is_new = || {
-            medium == Medium::Images
-                && (self.rules == Rules::V01 && !is_legacy_image(name)
-                    || !self.takes_heic && is_heic(name))
-        };
+        let is_unread = medium == Medium::Images && !self.reads_format(name);
         match kind {
             _ if is_ignored(name) => Fate::Hidden,
-            Kind::File if medium.takes(name) && !is_new() => Fate::Sample,
+            Kind::File if medium.takes(name) && !is_unread => Fate::Sample,
             Kind::File if self.wants_list(name) => Fate::List,
             Kind::File => Fate::Foreign,
             Kind::Folder => Fate::Entered,
@@ -321,10 +323,14 @@ impl<'a> Walk<'a> {
     ) -> Result<SplitFiles, DataError> {
         let mut classes = Vec::new();
         let mut images = Vec::new();
-        let is_class =
-            |Member { entry, .. }: &Member| entry.kind == Kind::Folder && !is_ignored(&entry.name);
-        let (folders, strays): (Vec<_>, Vec<_>) = members.into_iter().partition(is_class);
-        strays.iter().for_each(|Member { entry, .. }| self.leave_out(&entry.name, entry.kind));
+        let (folders, strays): (Vec<_>, Vec<_>) =
+            members.into_iter().partition(|Member { entry, .. }| {
+                entry.kind == Kind::Folder && !is_ignored(&entry.name)
+            });
+        for Member { entry, .. } in &strays {
+            self.leave_out(&entry.name, entry.kind);
+        }
+
         for parts in folders.chunk_by(|a, b| a.entry.name == b.entry.name) {
             let name = &parts[0].entry.name;
             let path = format!("{prefix}{}", shown_bytes(name));
@@ -348,7 +354,7 @@ impl<'a> Walk<'a> {
             {
                 self.seen.classes.push(String::from_utf8_lossy(name).into_owned());
             }
-            if images.len() > before || is_train && self.left.total() == left {
+            if images.len() > before || (is_train && self.left.total() == left) {
                 let text = String::from_utf8(name.clone());
                 let advice = "the name of the class is not UTF-8: rename it";
                 classes
@@ -368,9 +374,10 @@ impl<'a> Walk<'a> {
 
     fn note_unreadable(&mut self, mut folder: ListedFile, images: &mut Vec<ListedFile>) {
         folder.name.pop_if(|byte| *byte == b'/');
-        match self.keeps_unreadable {
-            true => images.push(folder),
-            false => self.left.name_folder("folders that cannot be read", &folder.name),
+        if self.keeps_unreadable {
+            images.push(folder)
+        } else {
+            self.left.name_folder("folders that cannot be read", &folder.name)
         }
     }
 
@@ -401,12 +408,15 @@ impl<'a> Walk<'a> {
         let has_photos = self.tree.medium() == Medium::Images;
         // Sets for segmentation have masks/ beside images/.
         let has_masks = has_photos
-            && self.rules > Rules::V01
+            && self.behaviour.skips_mask_folders
             && entries.iter().any(|entry| entry.name.eq_ignore_ascii_case(b"images"));
-        let variants = (has_photos && self.rules > Rules::V03)
-            .then(|| variants::among(&entries, self.takes_heic));
+        let variants = if has_photos && self.behaviour.skips_variants {
+            variants::among(&entries, self.behaviour.reads_heic)
+        } else {
+            BTreeSet::new()
+        };
         for Entry { name, location, kind } in entries {
-            let is_variant = variants.as_ref().is_some_and(|names| names.contains(&name));
+            let is_variant = variants.contains(&name);
             self.has_variants |= is_variant;
             let fate = match self.fate(&name, kind) {
                 Fate::Sample if is_variant => Fate::LeftOut(VARIANTS),

@@ -1,20 +1,25 @@
 //! Steps through the rows of one column chunk, which is decoded in batches.
 
-use std::io;
-use std::ops::Range;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::{
+    io,
+    ops::Range,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+};
 
 use parquet::basic::Type;
 use parquet::column::reader::ColumnReaderImpl;
 use parquet::data_type::{self, AsBytes, DataType};
 use parquet::errors::ParquetError;
 
-use super::footer::Group;
-use super::pages::Pages;
-use super::schema::Leaf;
-use super::source::{Pass, at_most, damaged, ensure, guarded};
-use super::spelling::{Kind, Spell};
+use super::{
+    footer::{Group, Leaf},
+    pages::Pages,
+    source::{Pass, at_most, damaged, ensure, guarded},
+    spelling::{Kind, Spell},
+};
 
 /// Rows of a batch of lists, each of which may be long.
 const MAX_LIST_BATCH: usize = 16;
@@ -110,6 +115,7 @@ impl<T: DataType<T: Spell>> Typed<T> {
         if std::mem::take(&mut self.misses) > self.batch / 4 * 3 {
             self.recent.truncate(1);
         }
+
         self.definitions.clear();
         self.repetitions.clear();
         self.values.clear();
@@ -137,6 +143,7 @@ impl<T: DataType<T: Spell>> Typed<T> {
             self.next_value += 1;
             return Ok(first..first + 1);
         }
+
         for level in &mut self.unread_levels {
             self.next_value += usize::from(self.definitions[level] == self.present);
             if self.repetitions.get(level + 1).is_none_or(|&repetition| repetition == 0) {

@@ -1,11 +1,9 @@
 //! Parquet files, read as rows of text cells and as embedded photos.
 
-mod codec;
 mod columns;
 mod cursor;
 mod footer;
 mod pages;
-mod schema;
 mod source;
 mod spelling;
 #[cfg(test)]
@@ -16,8 +14,7 @@ use std::{fs::File, io, path::Path, sync::Arc};
 
 use self::{
     columns::Columns,
-    footer::{ENCRYPTED_MAGIC, Group, MAGIC},
-    schema::Leaf,
+    footer::{ENCRYPTED_MAGIC, Group, Leaf, MAGIC},
     source::{Pass, Source, at_most, ensure},
     spelling::Kind,
 };
@@ -48,11 +45,7 @@ pub(crate) fn is_parquet_file(path: &Path) -> bool {
 
 /// The errors of this module already say what to do.
 pub(crate) fn refusal(file: &Path) -> impl Fn(io::Error) -> DataError {
-    |error| DataError::Table {
-        file: file.to_owned(),
-        place: String::new(),
-        reason: error.to_string(),
-    }
+    |error| DataError::refused(file, error.to_string())
 }
 
 #[derive(Debug)]

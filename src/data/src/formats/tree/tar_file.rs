@@ -8,12 +8,11 @@ use std::{
 };
 
 use super::{
-    archive::Archive,
-    archive_index::{Index, MAX_PATH, Node},
-    entry::OnFile,
+    OnFile,
+    archive::{Archive, Index, MAX_PATH, Node},
 };
 use crate::{
-    contents::{endings::is_photo, names::is_ignored},
+    contents::names::{is_ignored, is_photo},
     error::{DataError, unreadable},
     formats::gunzip::{MaybeGzip, TRAILING_BYTES},
     limits::{self, MAX_FILE},
@@ -61,9 +60,10 @@ fn check_unpacked(unpacked: u64, length: u64) -> io::Result<()> {
             MAX_UNPACKED >> 30
         )));
     }
-    match unpacked > limits::max_unpacked(length) {
-        true => Err(limits::unpacks_too_far(length)),
-        false => Ok(()),
+    if unpacked > limits::max_unpacked(length) {
+        Err(limits::unpacks_too_far(length))
+    } else {
+        Ok(())
     }
 }
 
@@ -73,9 +73,10 @@ pub(super) fn open(path: &Path, mut max_images: usize) -> Result<Archive, DataEr
     let mut index = Index::new();
     let has_trailing_bytes = scan(path, length, |position, entry| {
         let name = entry.path_bytes();
-        let is_hidden =
-            || name.split(|byte| *byte == b'/').any(|part| part != b"." && is_ignored(part));
-        max_images -= usize::from(is_photo(&name) && !is_hidden());
+        let mut parts = name.split(|byte| *byte == b'/');
+        if is_photo(&name) && !parts.any(|part| part != b"." && is_ignored(part)) {
+            max_images -= 1;
+        }
         add_entry(&mut index, position, entry).map(|()| max_images > 0)
     })?;
     let path = path.to_owned();
@@ -101,6 +102,7 @@ fn scan(
     let file = File::open(path).map(BufReader::new);
     let inner = file.and_then(MaybeGzip::new).map_err(unreadable(path))?;
     let header_limit = &Cell::new(MAX_HEADER);
+
     let mut archive = tar::Archive::new(Input { inner, position: 0, length, header_limit });
     for (position, entry) in archive.entries().map_err(damaged)?.enumerate() {
         let mut entry = entry.map_err(damaged)?;
@@ -111,6 +113,7 @@ fn scan(
             return Ok(false);
         }
     }
+
     // Only padding is left, but gzip has its checksum at the very end.
     header_limit.set(u64::MAX);
     let mut input = archive.into_inner();
@@ -144,6 +147,7 @@ fn add_entry(
     if path.len().max(target.len()) > MAX_PATH {
         return refuse("a path is too long");
     }
+
     let kind = entry.header().entry_type();
     let is_folder = kind.is_dir() || kind.as_byte() == b'D' || path.ends_with(b"/");
     let is_file = kind.is_file() || kind.is_contiguous() || kind.is_gnu_sparse();
@@ -199,6 +203,7 @@ pub(crate) fn read(path: &Path, files: &[usize], each: &mut OnFile<'_>) -> Resul
         }
         Ok(!pending.is_empty())
     })?;
+
     if pending.is_empty() {
         return Ok(());
     }

@@ -2,8 +2,8 @@
 //!
 //! Rule: other samples matter only where chance gives a class far too few test samples, or far too many.
 
-use super::identity::{Identity, Position, threshold};
-use crate::{label::Label, split::order::Sample};
+use super::seen::{Identity, Position, threshold};
+use crate::{label::Label, split::Sample};
 
 /// A class gets at least one in this many of the test groups that it can expect.
 const MAX_SHORTFALL: f64 = 3.0;
@@ -62,12 +62,15 @@ pub(super) fn hold_out<'a>(
     share: f64,
     is_eligible: &dyn Fn(&Sample<'_>) -> bool,
 ) -> [Vec<Sample<'a>>; 2] {
-    let member = |(sample, at): (&Sample<'_>, u32)| Member {
-        position: identities[sample.row].group,
-        label: sample.label,
-        sample: at,
-    };
-    let mut members: Vec<_> = samples.iter().zip(0..).map(member).collect();
+    let mut members = Vec::with_capacity(samples.len());
+    for (sample, at) in samples.iter().zip(0..) {
+        members.push(Member {
+            position: identities[sample.row].group,
+            label: sample.label,
+            sample: at,
+        });
+    }
+
     members.sort_unstable();
     let eligible: Vec<bool> = samples.iter().map(is_eligible).collect();
     let is_eligible = |group: &Group| group.iter().all(|member| eligible[member.sample as usize]);
@@ -75,8 +78,11 @@ pub(super) fn hold_out<'a>(
     let classes = count_classes(&groups, &samples, is_eligible);
     groups.retain(|group| is_eligible(group));
     let chosen = if share >= 1.0 { groups } else { choose(groups, classes, share) };
+
     let mut is_held_out = vec![false; samples.len()];
-    chosen.into_iter().flatten().for_each(|member| is_held_out[member.sample as usize] = true);
+    for member in chosen.into_iter().flatten() {
+        is_held_out[member.sample as usize] = true;
+    }
     let mut sides = is_held_out.into_iter();
     let test = samples.extract_if(.., |_| sides.next() == Some(true)).collect();
     [samples, test]
@@ -110,13 +116,16 @@ fn choose<'g>(mut groups: Vec<&'g Group>, mut classes: Vec<Class>, share: f64) -
     let mut take = |groups: &mut Vec<&'g Group>, is_wanted: &Rule<'_>| {
         chosen.extend(groups.extract_if(.., |group| {
             let is_taken = is_wanted(group, &classes);
-            for (label, part) in by_class(group).filter(|_| is_taken) {
-                classes[label].test_samples += part.len();
-                classes[label].test_groups += 1;
+            if is_taken {
+                for (label, part) in by_class(group) {
+                    classes[label].test_samples += part.len();
+                    classes[label].test_groups += 1;
+                }
             }
             is_taken
         }));
     };
+
     let fits: &Rule<'_> = &|group, classes| {
         by_class(group).all(|(label, part)| classes[label].has_room(part.len(), share))
     };
@@ -126,6 +135,7 @@ fn choose<'g>(mut groups: Vec<&'g Group>, mut classes: Vec<Class>, share: f64) -
     take(&mut groups, &|group, classes| {
         by_class(group).any(|(label, _)| classes[label].lacks_groups(share)) && fits(group, classes)
     });
+
     // A class whose groups are all too large gets its smallest.
     groups.sort_unstable_by_key(|group| (group.len(), group[0].position));
     take(&mut groups, &|group, classes| {

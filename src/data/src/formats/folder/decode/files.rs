@@ -8,18 +8,15 @@ use std::{
 };
 
 use crate::{
+    compat::Behaviour,
     error::DataError,
     file_type,
     formats::{
         folder::embedded::Shards,
         tree::{Address, OnFile, directory::read_image, tar_file, zip_file},
     },
-    limits::{
-        parallel_pass::{BATCH, ParallelPass, decoding_threads},
-        threads::{cores, map_on},
-    },
+    limits::threads::{BATCH, ParallelPass, cores, decoding_threads, map_on},
     picture::ImageFlaw,
-    source::hints::Rules,
     store::journal::{Key, key_of},
 };
 
@@ -48,7 +45,7 @@ pub(in crate::formats::folder) struct Files {
     addresses: Vec<Address>,
     /// Each changes with its file. They are taken before any file is read.
     states: Vec<Key>,
-    pub(super) rules: Rules,
+    pub(super) behaviour: &'static Behaviour,
     threads: usize,
 }
 
@@ -90,7 +87,7 @@ impl Files {
     pub(in crate::formats::folder) fn new(
         root: &Path,
         addresses: Vec<Address>,
-        rules: Rules,
+        behaviour: &'static Behaviour,
         threads: usize,
     ) -> Self {
         let may_oversubscribe =
@@ -110,8 +107,8 @@ impl Files {
             Address::Path(path) => key_of(&[path.as_os_str().as_encoded_bytes(), &state(path)]),
             Address::Entry(position) => key_of(&[&position.to_le_bytes(), &of_archive]),
         };
-        let states = map_on(threads, addresses.len(), key, &mut |_| {});
-        Self { root: root.to_owned(), shards, addresses, states, rules, threads }
+        let states = map_on(threads, addresses.len(), key);
+        Self { root: root.to_owned(), shards, addresses, states, behaviour, threads }
     }
 
     pub(in crate::formats::folder) fn root(&self) -> &Path {
@@ -153,9 +150,7 @@ impl Files {
                     }
                     (kept, _) => Ok::<_, DataError>(kept),
                 };
-            for (at, result) in
-                (number * size..).zip(map_on(self.threads, batch.len(), result, &mut |_| {}))
-            {
+            for (at, result) in (number * size..).zip(map_on(self.threads, batch.len(), result)) {
                 let Some(output) = result? else {
                     packed.push(at);
                     continue;
@@ -200,7 +195,7 @@ impl Files {
         } else if let Some(shards) = &self.shards {
             shards.read(&positions, each)
         } else if file_type::is_zip(&self.root) {
-            zip_file::read_entries(&self.root, self.rules, &positions, each)
+            zip_file::read_entries(&self.root, self.behaviour, &positions, each)
         } else {
             tar_file::read(&self.root, &positions, each)
         }

@@ -1,7 +1,6 @@
 //! The one pass over a set's files. It reads, hashes, decodes and downscales each, and resumes after a kill.
 
 pub(super) mod files;
-mod findings;
 mod originals;
 mod preview;
 
@@ -11,6 +10,7 @@ use std::{
 };
 
 use crate::{
+    cancelled::{Cancelled, TryWatch},
     error::{DataError, unreadable},
     frame::Frame,
     limits::{self, in_units, memory},
@@ -19,7 +19,7 @@ use crate::{
     shape::Dims,
     source::{
         hints::Hints,
-        reading::{Reading, SIDE, Watch},
+        reading::{Reading, SIDE},
         remark::{Remark, others},
     },
     store::{
@@ -28,11 +28,11 @@ use crate::{
     },
 };
 pub(super) use files::Files;
-pub(super) use findings::Findings;
-use findings::{shape_remark, usual_side};
 pub(super) use originals::PhotoFiles;
+pub(super) use preview::Findings;
 pub use preview::holds_any_file;
 use preview::{Keeping, Previewer};
+use preview::{shape_remark, usual_side};
 
 /// Files from all over the set that are decoded first, and show what the others will need.
 const PILOT: usize = 64;
@@ -67,13 +67,16 @@ impl Pass<'_> {
         &self,
         hints: &Hints,
         remarks: &mut Vec<Remark>,
-        watch: &mut Watch<'_>,
+        watch: &mut TryWatch<'_>,
     ) -> Result<Decoded, DataError> {
         let resizes = AtomicBool::new(false);
         let assumed =
             hints.tones.unwrap_or(Tones { fast_decode: hints.fast_decode, ..Tones::default() });
         let mut findings = self.decode_all(assumed, &resizes, watch)?;
-        remarks.extend(resizes.load(Ordering::Relaxed).then_some(Remark::Resized));
+        if resizes.load(Ordering::Relaxed) {
+            remarks.push(Remark::Resized);
+        }
+
         let tones = hints.tones.unwrap_or_else(|| Tones {
             fast_decode: hints.fast_decode && findings.originals().any(Original::suits_fast_decode),
             ..findings.seen().tones()
@@ -84,6 +87,7 @@ impl Pass<'_> {
             findings = self.decode_all(tones, &resizes, watch)?;
             remarks.extend(others(tones.remarks()));
         }
+
         let dims = findings
             .dims()
             .map(|dims| if self.reading.colour { Dims { channels: 3, ..dims } } else { dims });
@@ -102,15 +106,15 @@ impl Pass<'_> {
         &self,
         tones: Tones,
         resizes: &AtomicBool,
-        watch: &mut Watch<'_>,
+        watch: &mut TryWatch<'_>,
     ) -> Result<Findings, DataError> {
         let Self { files, workspace, .. } = *self;
         let count = files.count();
         let mut findings = Findings::new(count);
         let mut done = 0;
         let mut report = || {
-            watch(done, count);
             done += 1;
+            watch(done - 1, count)
         };
         let room = &AtomicU64::new(disk_room(&workspace.folder) / DISK_PARTS);
         let previewer = |keeping| Previewer {
@@ -162,7 +166,7 @@ impl Pass<'_> {
                 &findings.rows_where(|preview| !preview.is_resized),
                 &previewer,
                 &mut findings,
-                &mut || (),
+                &mut || Ok(()),
             )?;
         }
         Ok(findings)
@@ -173,12 +177,15 @@ impl Pass<'_> {
         rows: &[usize],
         previewer: &Previewer<'_>,
         findings: &mut Findings,
-        report: &mut dyn FnMut(),
+        report: &mut dyn FnMut() -> Result<(), Cancelled>,
     ) -> Result<(), DataError> {
         let mut outcome = Ok(());
         let mut bytes = 0;
         self.files.visit(rows, previewer, &mut |at, result| {
-            report();
+            if let Err(cancelled) = report() {
+                outcome = Err(cancelled.into());
+                return false;
+            }
             outcome = match result {
                 Ok(Err(flaw)) if flaw == ImageFlaw::NO_MEMORY => Err(self.files.no_memory()),
                 result => result

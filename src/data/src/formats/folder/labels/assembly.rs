@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::words::{Path, common_folder};
+use super::matching::{Path, common_folder};
 use crate::{
     error::DataError,
     formats::{
@@ -50,10 +50,11 @@ pub(super) fn assemble(
     let test = present.last().copied();
     // A test split alone is all there is to train on, but for an evaluation it stays what it is.
     let is_tested_only = test_only && train != Some(Split::Train);
-    let train = train.filter(|_| !is_tested_only);
+    let train = if is_tested_only { None } else { train };
     let test = test.filter(|test| Some(*test) != train);
     let classes = all_classes(tree, &labels, [train, test], test_only)?;
     let by_name = NameIndex::new(&Vec::from_iter(classes.iter().map(|name| composed(name))));
+
     let mut splits = [Vec::new(), Vec::new()];
     let mut unlabelled = BTreeSet::new();
     for ((image, label), path) in images.into_iter().zip(&labels.of_images).zip(paths) {
@@ -78,7 +79,10 @@ pub(super) fn assemble(
             }
         }
     }
-    (labels.lists..lists.len()).for_each(|_| left.count(&format!("not {noun}s")));
+
+    for _ in labels.lists..lists.len() {
+        left.count(&format!("not {noun}s"));
+    }
     let prefixes = splits.each_mut().map(|images| take_folder(images));
     let folders: Vec<_> =
         unlabelled.iter().flatten().map(|folder| format!("{}/", shown(folder))).collect();
@@ -87,7 +91,7 @@ pub(super) fn assemble(
         _ => "those that are marked so".to_owned(),
     });
     let remarks = [
-        Some(labels.remarks.join("; ")).filter(|remarks| !remarks.is_empty()),
+        (!labels.remarks.is_empty()).then(|| labels.remarks.join("; ")),
         tested.map(|those| format!("the test {noun}s are {those}")),
         (!folders.is_empty())
             .then(|| format!("{noun}s without a label are in {}", listed(folders.into_iter()))),
@@ -145,6 +149,7 @@ fn all_classes(
             BTreeSet::from_iter(labels.of_images.iter().flatten().map(|label| &label.class));
         return Ok(cells.into_iter().cloned().collect());
     }
+
     let mut names = classes(tree, labels, train.or(test), test_only)?;
     if test_only && test.is_some() {
         // An evaluation names the classes that its model lacks.
@@ -171,6 +176,7 @@ fn classes(
         .flatten()
         .filter(|label| label.split.is_some() && label.split == split);
     let mut names: BTreeSet<&String> = own.map(|label| &label.class).collect();
+
     // Two spellings that look the same are one class.
     let mut seen = BTreeSet::new();
     names.retain(|name| seen.insert(composed(name)));
@@ -187,6 +193,8 @@ fn classes(
 /// Takes the folder that the images share from their names, and returns it.
 fn take_folder(images: &mut [ListedFile]) -> String {
     let folder = common_folder(images.iter().map(|image| &image.name[..])).to_vec();
-    images.iter_mut().for_each(|image| drop(image.name.drain(..folder.len())));
+    for image in images {
+        image.name.drain(..folder.len());
+    }
     shown_bytes(&folder)
 }

@@ -3,21 +3,21 @@
 use std::{cmp::Reverse, collections::BTreeSet};
 
 use super::{
-    column::{Column, LabelError, Rows},
-    matching::{Finder, Match},
-    table::Table,
-    targets::Quantity,
-    words::Path,
+    column::{Column, LabelError, Quantity, Rows},
+    matching::{Finder, Match, Path},
 };
 use crate::{
-    contents::endings::has_sample_ending,
-    formats::csv::{is_id, is_missing, is_subject},
+    contents::names::has_sample_ending,
+    error::DataError,
+    formats::table::Sheet,
     label::{
         columns::{Cells, settled_groups},
         names::MAX_LABEL,
         splits::{Split, SplitColumn},
+        targets::Task,
+        vocabulary::{is_id, is_missing, is_subject},
     },
-    source::hints::{Hints, Rules},
+    source::hints::Hints,
     split::subjects::{ListColumn, is_subject_word},
     text::{NameIndex, folded, has_word, shown, words},
 };
@@ -82,24 +82,26 @@ impl<'a> List<'a> {
         let first = table.cell(0, names);
         let has_header = !has_sample_ending(first.as_bytes())
             && matches!(finder.find(first, path, split), Match::None);
-        let title = |column| if has_header { table.cell(0, column) } else { "" };
-        let header: Vec<_> =
-            (0..table.columns()).map(|column| format!("{:.MAX_LABEL$}", title(column))).collect();
+        let header: Vec<_> = (0..table.columns())
+            .map(|column| {
+                format!("{:.MAX_LABEL$}", if has_header { table.cell(0, column) } else { "" })
+            })
+            .collect();
         let body = usize::from(has_header)..table.rows();
         let split_column = SplitColumn::by_name(&Cells::new(&header, body.len(), |row, column| {
             table.cell(body.start + row, column)
         }));
-        let entry = |row: usize| {
+        let mut entries = Vec::new();
+        for row in body.clone() {
             let in_cell = split_column.map(|column| column.split(table.cell(row, column.index)));
             let split = in_cell.flatten().or(split);
             let (image, twin) = match finder.find(table.cell(row, names), path, split) {
-                Match::None => return None,
+                Match::None => continue,
                 Match::One(image) => (image, None),
                 Match::Several(one, other) => (one, Some(other)),
             };
-            Some(Entry { row, image, split, lacks_split: in_cell == Some(None), twin })
-        };
-        let mut entries: Vec<Entry> = body.clone().filter_map(entry).collect();
+            entries.push(Entry { row, image, split, lacks_split: in_cell == Some(None), twin });
+        }
         keep_own_folder(&mut entries, path, finder, |row| table.cell(row, names));
         let rows = Rows {
             table: Cells::new(&header, entries.len(), |row, column| {
@@ -121,13 +123,13 @@ impl<'a> List<'a> {
         }
         let may_be_unique = !hints.expects_classes()
             || split.is_some_and(|split| split != Split::Train)
-            || has_endings && is_certain(&column);
+            || (has_endings && is_certain(&column));
         let column = column.and_then(|column| {
             check_entries(&entries, &column, may_be_unique, finder)?;
             check_split(split_column, &rows, &column).map(|()| column)
         });
         let may_have_quantity = column.is_err() && hints.may_choose_regression();
-        let quantity = may_have_quantity.then(|| rows.quantity()).flatten();
+        let quantity = if may_have_quantity { rows.quantity() } else { None };
         let names_folders = names_folders(&rows, &entries, finder);
         let subjects = subject_columns(&rows, column.as_ref().map_or(&[], |column| &column.labels));
         let folder_labels = folder_labels(&rows, folders);
@@ -140,7 +142,7 @@ impl<'a> List<'a> {
             quantity,
             missing,
             names_folders,
-            may_have_votes: hints.rules > Rules::V03 && !has_boxes(&header),
+            may_have_votes: hints.behaviour().counts_votes && !has_boxes(&header),
             folder_labels,
             subjects,
             remarks: table.remarks(),
@@ -175,8 +177,9 @@ fn folder_labels(rows: &Rows<'_>, folders: &NameIndex) -> Vec<Option<usize>> {
 }
 
 fn has_boxes(header: &[String]) -> bool {
-    let plain = |name: &String| folded(name).replace(|sign: char| !sign.is_alphanumeric(), "");
-    header.iter().any(|name| has_word(BOXES, &plain(name)))
+    header.iter().any(|name| {
+        has_word(BOXES, &folded(name).replace(|sign: char| !sign.is_alphanumeric(), ""))
+    })
 }
 
 /// A list that is mostly about its own folder does not mean a namesake elsewhere when one of its images is gone.
@@ -224,43 +227,56 @@ fn check_split(
 
 /// The column that `--group-by` names, or else those that are named like a subject or an id, or that settle the `labels`.
 fn subject_columns(rows: &Rows<'_>, labels: &[String]) -> Vec<ListColumn> {
-    let classes = BTreeSet::from_iter(labels).len();
-    let settles = |at| {
-        let (groups, are_settled) =
-            settled_groups(rows.table.column(at).zip(labels.iter().map(String::as_str)));
-        are_settled && groups > classes && groups * 2 <= labels.len()
-    };
-    let column = |(at, name): (usize, &String)| {
+    let (named, others): (Vec<_>, Vec<_>) =
+        rows.header.iter().enumerate().partition(|(_, name)| is_subject(name) || is_id(name));
+    let mut columns = Vec::new();
+    for (at, name) in named.into_iter().chain(others) {
         let is_subject = is_subject(name)
             || words(name).first().is_some_and(|word| is_subject_word(word) && is_id(name));
         let is_id = is_id(name);
         let is_wanted = match &rows.hints.group_by {
             Some(asked) => folded(&asked.to_string()) == folded(name),
-            None => at != rows.names && !name.is_empty() && (is_subject || is_id || settles(at)),
+            None => {
+                at != rows.names
+                    && !name.is_empty()
+                    && (is_subject || is_id || has_subjects(rows, at, labels))
+            }
         };
-        let cells = rows.table.column(at).map(|cell| (!is_missing(cell)).then(|| cell.to_owned()));
-        is_wanted.then(|| ListColumn {
-            name: name.clone(),
-            is_subject,
-            is_id,
-            cells: cells.collect(),
-        })
-    };
-    let (named, others): (Vec<_>, Vec<_>) =
-        rows.header.iter().enumerate().partition(|(_, name)| is_subject(name) || is_id(name));
-    named.into_iter().chain(others).filter_map(column).take(MAX_SUBJECT_COLUMNS).collect()
+        if is_wanted {
+            let cells =
+                rows.table.column(at).map(|cell| (!is_missing(cell)).then(|| cell.to_owned()));
+            columns.push(ListColumn {
+                name: name.clone(),
+                is_subject,
+                is_id,
+                cells: cells.collect(),
+            });
+        }
+        if columns.len() == MAX_SUBJECT_COLUMNS {
+            break;
+        }
+    }
+    columns
+}
+
+/// Whether the cells of a column form groups within the classes.
+fn has_subjects(rows: &Rows<'_>, column: usize, labels: &[String]) -> bool {
+    let (groups, are_settled) =
+        settled_groups(rows.table.column(column).zip(labels.iter().map(String::as_str)));
+    are_settled && groups * 2 <= labels.len() && groups > BTreeSet::from_iter(labels).len()
 }
 
 fn names_folders(rows: &Rows<'_>, entries: &[Entry], finder: &Finder<'_>) -> bool {
-    let names_folder = |&(row, entry): &(usize, &Entry)| {
+    let mut count = 0;
+    for (row, entry) in entries.iter().enumerate() {
         let images = [entry.image].into_iter().chain(entry.twin);
         let folders: Vec<&str> = images.flat_map(|image| finder.paths[image].folders()).collect();
         let others =
             (0..rows.header.len()).filter(|at| *at != rows.names && Some(*at) != rows.split_column);
         let mut labels = others.flat_map(|at| rows.table.cell(row, at).split(['|', ';', ',']));
-        labels.any(|label| folders.contains(&folded(label.trim()).as_str()))
-    };
-    entries.iter().enumerate().filter(names_folder).count() * 4 > entries.len()
+        count += usize::from(labels.any(|label| folders.contains(&folded(label.trim()).as_str())));
+    }
+    count * 4 > entries.len()
 }
 
 /// What speaks for a column as that of the images' names, the strongest first.
@@ -281,23 +297,71 @@ fn names_column(
     finder: &Finder<'_>,
 ) -> Option<usize> {
     let step = (table.rows() * table.columns()).div_ceil(MAX_PROBED).max(1);
-    let probe = |column: usize| {
-        let cells: BTreeSet<_> =
+    let mut columns = Vec::new();
+    for column in 0..table.columns() {
+        let mut found: BTreeSet<_> =
             (0..table.rows()).step_by(step).map(|row| table.cell(row, column)).collect();
-        let is_found = |cell: &&str| !matches!(finder.find(cell, list, split), Match::None);
-        let found: Vec<&str> = cells.into_iter().filter(is_found).collect();
+        found.retain(|cell| !matches!(finder.find(cell, list, split), Match::None));
         let title = words(table.cell(0, column));
-        Evidence {
+        columns.push(Evidence {
             has_endings: found.iter().any(|name| has_sample_ending(name.as_bytes())),
             is_named_as_files: title.iter().any(|word| has_word(FILES, word)),
             is_named_as_id: title.iter().any(|word| word == "id"),
             matches: found.len(),
             leftmost: Reverse(column),
-        }
-    };
-    let columns: Vec<Evidence> = (0..table.columns()).map(probe).collect();
+        });
+    }
+
     let most = columns.iter().map(|column| column.matches).max().filter(|most| *most > 0)?;
-    let is_plausible = |column: &Evidence| column.has_endings || column.matches * 2 > most;
-    let Reverse(best) = columns.into_iter().filter(is_plausible).max()?.leftmost;
+    columns.retain(|column| column.has_endings || column.matches * 2 > most);
+    let Reverse(best) = columns.into_iter().max()?.leftmost;
     Some(best)
+}
+
+/// Cells of a list, counting those that short rows lack. Each is looked at several times.
+const MAX_CELLS: usize = 1 << 25;
+
+/// A table whose header counts as its first row: only the images can tell whether that names one of them.
+pub(super) struct Table {
+    sheet: Sheet,
+    first_sample: usize,
+}
+
+impl Table {
+    /// An error completes the sentence "FILE ...".
+    pub(super) fn read(bytes: &[u8], task: Task) -> Result<Self, String> {
+        let sheet = Sheet::of_list("".as_ref(), bytes, task).map_err(|error: DataError| {
+            format!("cannot be read ({})", error.to_string().trim_start_matches([':', ',', ' ']))
+        })?;
+        let table = Self { first_sample: usize::from(sheet.header().is_some()), sheet };
+        if table.rows() * table.columns() > MAX_CELLS {
+            return Err("is too large for a list of labels".to_owned());
+        }
+        Ok(table)
+    }
+
+    pub(super) fn rows(&self) -> usize {
+        self.first_sample + self.sheet.rows()
+    }
+
+    pub(super) fn columns(&self) -> usize {
+        self.sheet.names().len()
+    }
+
+    pub(super) fn cell(&self, row: usize, column: usize) -> &str {
+        match row.checked_sub(self.first_sample) {
+            Some(sample) if sample < self.sheet.rows() => self.sheet.cell(sample, column),
+            Some(_) => "",
+            None => self.sheet.header().map_or("", |header| &header[column]),
+        }
+    }
+
+    /// The number in a cell of this column.
+    pub(super) fn number(&self, column: usize, cell: &str) -> Option<f64> {
+        self.sheet.number_like(column, cell)
+    }
+
+    pub(super) fn remarks(&self) -> Vec<String> {
+        self.sheet.layout_remarks()
+    }
 }

@@ -4,8 +4,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::words::Path;
-use crate::{contents::endings::without_ending, label::splits::Split, text::percent_decoded};
+use crate::{
+    contents::names::without_ending,
+    formats::folder::listing::ListedFile,
+    label::splits::Split,
+    text::{folded, percent_decoded},
+};
 
 /// Folders above a file that tell it from others of its name.
 const MAX_FOLDERS: usize = 3;
@@ -89,7 +93,9 @@ impl<'a> Finder<'a> {
         let mut images = BTreeMap::<String, Vec<usize>>::new();
         let mut uploads = BTreeMap::<String, Vec<usize>>::new();
         for (at, path) in paths.iter().enumerate() {
-            keys(path).into_iter().for_each(|key| images.entry(key).or_default().push(at));
+            for key in keys(path) {
+                images.entry(key).or_default().push(at);
+            }
             uploads.entry(uploaded_name(path.file())).or_default().push(at);
         }
         let folders = images.keys().filter_map(|key| folders_of(key)).map(str::to_owned).collect();
@@ -104,9 +110,10 @@ impl<'a> Finder<'a> {
 
     /// The images that `named` may be. `beside` is its path from the folder of the list.
     fn candidates(&self, named: &Path, beside: &Path) -> Option<&Vec<usize>> {
-        let exists =
-            |key: &String| folders_of(key).is_some_and(|folder| self.folders.contains(folder));
-        let least = keys(named).iter().rposition(exists).unwrap_or(0);
+        let least = keys(named)
+            .iter()
+            .rposition(|key| folders_of(key).is_some_and(|folder| self.folders.contains(folder)))
+            .unwrap_or(0);
         let ends = [beside, named].into_iter().filter_map(|path| self.longest_end(path));
         match ends.max_by_key(|(depth, _)| *depth) {
             Some((depth, images)) => (depth >= least).then_some(images),
@@ -122,25 +129,31 @@ impl<'a> Finder<'a> {
         if images.len() > MAX_ALIKE {
             return Match::Several(images[0], images[1]);
         }
+
         // The images of two splits often have the same numbers.
         let in_path = named.split().or(list.split());
-        let may_be = |at: &&usize| match (self.paths[**at].split(), in_path) {
-            (Some(own), Some(in_path)) => own == in_path,
-            (Some(Split::Test), None) => split != Some(Split::Train),
-            _ => true,
-        };
-        let fit = |at: usize| {
+        let mut fitting = Vec::new();
+        for &at in images {
             let path = &self.paths[at];
-            Fit {
+            let may_be = match (path.split(), in_path) {
+                (Some(own), Some(in_path)) => own == in_path,
+                (Some(Split::Test), None) => split != Some(Split::Train),
+                _ => true,
+            };
+            if !may_be {
+                continue;
+            }
+            let fit = Fit {
                 has_whole_path: path.folded == beside.folded,
                 is_below_list: path.folded.starts_with(list.parent()),
                 is_in_split: path.split() == split.or(Some(Split::Train)),
                 is_in_no_split: path.split().is_none(),
                 has_name: path.file() == named.file(),
                 has_stem: without_ending(path.file()) == without_ending(named.file()),
-            }
-        };
-        let mut fitting: Vec<_> = images.iter().filter(may_be).map(|at| (fit(*at), *at)).collect();
+            };
+            fitting.push((fit, at));
+        }
+
         fitting.sort_unstable();
         match fitting[..] {
             [] => Match::None,
@@ -148,4 +161,59 @@ impl<'a> Finder<'a> {
             [.., (_, at)] => Match::One(at),
         }
     }
+}
+
+/// The path of a file, without the folders around the whole set.
+pub(super) struct Path {
+    /// As it is written.
+    pub(super) text: String,
+    /// For comparisons.
+    pub(super) folded: String,
+    split: Option<Split>,
+}
+
+impl Path {
+    pub(super) fn new(text: String) -> Self {
+        // The innermost folder counts, as in `train_and_test/test/`.
+        let split = text.rsplit('/').skip(1).find_map(Split::of);
+        Self { folded: folded(&text), split, text }
+    }
+
+    /// The paths of images and lists. A folder and an archive that wraps it give the same.
+    pub(super) fn below_common(
+        images: &[ListedFile],
+        lists: &[ListedFile],
+    ) -> (Vec<Self>, Vec<Self>) {
+        let start = common_folder(images.iter().chain(lists).map(|file| &file.name[..])).len();
+        let path =
+            |file: &ListedFile| Self::new(String::from_utf8_lossy(&file.name[start..]).into());
+        (images.iter().map(path).collect(), lists.iter().map(path).collect())
+    }
+
+    /// The split that its folders name.
+    pub(super) fn split(&self) -> Option<Split> {
+        self.split
+    }
+
+    pub(super) fn file(&self) -> &str {
+        self.text.rsplit('/').next().unwrap_or_default()
+    }
+
+    /// Its folder with the final slash, folded.
+    pub(super) fn parent(&self) -> &str {
+        &self.folded[..self.folded.rfind('/').map_or(0, |at| at + 1)]
+    }
+
+    /// Its folders, folded, from the outermost.
+    pub(super) fn folders(&self) -> impl DoubleEndedIterator<Item = &str> {
+        self.parent().split_terminator('/')
+    }
+}
+
+/// The deepest folder that holds all of these, with its final slash.
+pub(super) fn common_folder<'a>(paths: impl Iterator<Item = &'a [u8]>) -> &'a [u8] {
+    let shared = paths
+        .reduce(|all, path| &all[..all.iter().zip(path).take_while(|(a, b)| a == b).count()])
+        .unwrap_or_default();
+    &shared[..memchr::memrchr(b'/', shared).map_or(0, |at| at + 1)]
 }
