@@ -372,13 +372,18 @@ fn may_mean(config: &RunConfig, old: &Spec, fresh: &Spec) -> bool {
 
 /// Whether two runs may use the same files and starting model.
 fn is_related(old: &Spec, new: &Spec) -> bool {
+    // The default network of a tuning has changed.
+    let has_new_default =
+        initial_weights(old).is_some() && new.start.is_none() && new.frozen_weights().is_some();
+    // An earlier version may have found other classes in the same table.
+    let may_have_same_classes = old.form.classes.is_empty()
+        || kind_of(&old.data) == "csv"
+        || old.form.classes == new.form.classes;
     kind_of(&old.data) == kind_of(&new.data)
-        // The default network of a tuning has changed.
-        && (old.start == new.start || (initial_weights(old).is_some() && new.start.is_none() && new.frozen_weights().is_some()))
+        && (old.start == new.start || has_new_default)
         && old.hints().group_by == new.hints().group_by
         && old.hints().labels == new.hints().labels
-        // An earlier version may have found other classes in the same table.
-        && (old.form.classes.is_empty() || kind_of(&old.data) == "csv" || old.form.classes == new.form.classes)
+        && may_have_same_classes
 }
 
 /// The spec that version 0.1.0 made of these settings, with the names of `kept`; `None` if they do not fit the data.

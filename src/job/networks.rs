@@ -59,8 +59,8 @@ impl<'a> NetworkFetcher<'a> {
         {
             self.source.get_named(self.env, &name, sink).map_err(|why| match why {
                 FetchError::Cancelled(cancelled) => cancelled.into(),
-                why => {
-                    FeaturesError::File { path: name.to_string().into(), reason: why.to_string() }
+                FetchError::Unavailable(reason) | FetchError::Shortage(reason) => {
+                    FeaturesError::File { path: name.to_string().into(), reason }
                 }
             })?;
         }

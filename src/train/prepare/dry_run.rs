@@ -41,12 +41,12 @@ impl<'a> Recorder<'a> {
 
 impl EventSink for Recorder<'_> {
     fn on_event(&mut self, event: &Event) {
-        match event {
-            Event::Note { message } if !self.notes.contains(message) => {
-                self.notes.push(message.clone())
+        if let Event::Note { message } = event {
+            if !self.notes.contains(message) {
+                self.notes.push(message.clone());
             }
-            Event::Stage(progress) if progress.stage <= Stage::Split => self.sink.on_event(event),
-            _ => {}
+        } else if matches!(event, Event::Stage(progress) if progress.stage <= Stage::Split) {
+            self.sink.on_event(event);
         }
     }
 

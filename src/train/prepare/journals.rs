@@ -51,7 +51,10 @@ impl Journals {
         let path = match source {
             Source::Folder { path } => path,
             Source::Csv { .. } => return temporary(env),
-            _ => return Workspace::default(),
+            Source::Digits { .. }
+            | Source::Mnist { .. }
+            | Source::Cifar10 { .. }
+            | Source::Npz { .. } => return Workspace::default(),
         };
         self.open.take_if(|open| open.images != *path);
         let open = self.open.get_or_insert_with(|| {

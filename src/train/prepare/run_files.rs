@@ -151,7 +151,7 @@ pub(super) fn with_or_without_recorded_choices(
     found
 }
 
-/// `None` if that changes nothing.
+/// The hints without the labels and groups that the run has recorded; `None` if they have none of those.
 fn without_recorded_choices(spec: &Spec, hints: &Hints) -> Option<Hints> {
     let recorded = spec.hints();
     let mut open = hints.clone();
