@@ -109,14 +109,18 @@ impl<'a> NetworkSource<'a> {
                     Note::detail(format!("fetched the pretrained network ({size}) from a peer")),
                 );
             } else if let Some(origin) = origin {
-                self.download_encoder(env, &hub, &origin, Some(&network), sink)?;
+                checked(env, self.download_encoder(env, &hub, &origin, Some(&network), sink))?;
             } else {
                 downloads.push(
                     on_hub.ok_or_else(|| FetchError::Unavailable("no peer has it".to_owned()))?,
                 );
             }
         }
-        if downloads.is_empty() { Ok(()) } else { self.download_files(env, &hub, &downloads, sink) }
+
+        if downloads.is_empty() {
+            return Ok(());
+        }
+        checked(env, self.download_files(env, &hub, &downloads, sink))
     }
 
     /// Puts a repository into the cache for the first time. No peer can help, because its hash is not known yet.
@@ -131,7 +135,7 @@ impl<'a> NetworkSource<'a> {
         if EncoderDownload::import_from_client(env, &hub, name, None)? {
             return Ok(());
         }
-        self.download_encoder(env, &hub, name, None, sink)
+        checked(env, self.download_encoder(env, &hub, name, None, sink))
     }
 
     /// `None` if no peer gives the network, whatever the reason. The caller checks for a cancellation.
@@ -231,6 +235,12 @@ impl From<Refusal> for FetchError {
     fn from(refusal: Refusal) -> Self {
         refusal.with_advice("")
     }
+}
+
+/// The outcome of a download, unless the job was cancelled meanwhile: a fallback would accept any other failure.
+fn checked(env: &Env, outcome: Result<(), FetchError>) -> Result<(), FetchError> {
+    env.check()?;
+    outcome
 }
 
 fn allowed_host(hub: &Hub) -> Result<String, Refusal> {
