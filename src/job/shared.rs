@@ -14,7 +14,7 @@ use crate::{
             federated_tables::find_federated_run, lan::OwnRun, network::defaults::as_visitor,
         },
     },
-    train::{config::RunConfig, pipeline::fine_tuning::advice::exposure_note},
+    train::{config::RunConfig, prepare::fine_tuning::advice::exposure_note},
 };
 
 impl Job {

@@ -15,13 +15,13 @@ use super::{
 use crate::{
     backbone::blob_of,
     cache::models::{self, keep_model, kept_model},
-    env::Env,
+    env::{Cancelled, Env},
     events::{Event, Note},
     model::{ModelError, adopt_baseline, baseline_file, computed_baseline},
     spec::Spec,
     store::{StoreError, quick_model},
     system::{control::JobControl, pool::Pool},
-    train::pipeline::fine_tuning::{
+    train::prepare::fine_tuning::{
         advice::{baseline_note, baseline_score},
         late_fit::fit,
     },
@@ -119,14 +119,14 @@ impl Fitter {
 
     pub(super) fn compute(&mut self) {
         let control = self.control.clone();
-        let watch = move |_, _, _| control.wait_to_continue();
+        let watch = move |_, _, _| if control.wait_to_continue() { Ok(()) } else { Err(Cancelled) };
         self.spawn(move |env, context| {
             let run = context.inputs.run()?;
             let inputs = context.blobs.get(&blob_of(run.spec.late_fit_inputs()?).hash)?;
             context.gate.set_fitting(true);
             let file = fit(env, run, &inputs, &Pool::with(context.threads, context.nice), &watch);
             context.gate.set_fitting(false);
-            Some(FitNews::Computed(insert(&context.blobs, file?)))
+            Some(FitNews::Computed(insert(&context.blobs, file.ok()?)))
         });
     }
 

@@ -33,7 +33,7 @@ use crate::{
         JoinError, NodeError,
         description::Invitation,
         joining::{
-            backbone::{Supply, with_backbone},
+            backbone::{NetworkSource, with_backbone},
             discovery::FoundRun,
             loading::{LoadOptions, load_run},
             network::{defaults::as_visitor, endpoint::start_node},
@@ -386,7 +386,7 @@ impl Member {
             )
             .await;
         }
-        let supply = Supply::on(&visitor, self.may_download);
+        let supply = NetworkSource::on(&visitor, self.may_download);
         match with_backbone(&self.env, supply, sink, |sink| {
             photos.upload(&self.env, host_state, sink)
         }) {

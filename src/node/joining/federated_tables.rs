@@ -6,7 +6,7 @@ use crate::{
     env::Env,
     node::JoinError,
     spec::{Placement, Run, Spec, shape_of},
-    train::config::{RunConfig, upgrades::on_given_data},
+    train::config::{RunConfig, run_inputs::on_given_data},
 };
 
 fn has_private_tables(spec: &Spec) -> bool {
@@ -29,7 +29,8 @@ pub(crate) fn adopt_statistics(
         return None;
     }
 
-    let run = on_given_data(env, spec, own, given, &mut |_: &_| ())?;
+    // The caller checks for a cancellation.
+    let run = on_given_data(env, spec, own, given, &mut |_: &_| ()).ok()??;
     let shape = given.init.as_ref().map(|_| shape_of(&own.spec)).unwrap_or_default();
     let typed = given.settings.clone().or(shape).build(&run.data).ok()?;
     (Spec { start: own.spec.start.clone(), ..typed } == *spec).then_some(run)

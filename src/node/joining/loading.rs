@@ -3,7 +3,7 @@
 use std::{path::Path, sync::Arc};
 
 use super::{
-    backbone::{Supply, load_backbone, with_backbone},
+    backbone::{NetworkSource, load_backbone, with_backbone},
     discovery::FoundRun,
     model_fetching::fetch_baseline,
     unfinished_runs::{kept_data, kept_test_shares},
@@ -28,7 +28,7 @@ use crate::{
             RunConfig,
             run_inputs::{local_data, with_local_start_model},
         },
-        pipeline,
+        prepare,
     },
 };
 
@@ -91,7 +91,7 @@ pub(crate) async fn load_run(
             let missing = missing_networks(env, frozen);
             fetch_weights(env, &info, &missing, network, patience, sink).await;
         }
-        load_backbone(env, &spec, Supply::on(network, may_download), sink)?;
+        load_backbone(env, &spec, NetworkSource::on(network, may_download), sink)?;
     }
 
     let info = run_info(&spec, network, None, None);
@@ -185,8 +185,8 @@ fn own_data(
         let source: Source = own.parse()?;
         let mut read_with = |test_share| {
             let reading = Reading { test_share, ..given.reading.clone() };
-            with_backbone(env, Supply::on(network, may_download), sink, |sink| {
-                pipeline::read_for(env, spec, &source, reading.clone(), sink)
+            with_backbone(env, NetworkSource::on(network, may_download), sink, |sink| {
+                prepare::read_for(env, spec, &source, reading.clone(), sink)
             })
         };
         let first = read_with(given.reading.test_share);

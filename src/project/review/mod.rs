@@ -24,7 +24,7 @@ use crate::{
     env::Env,
     events::{EventSink, Stage, progress::Progress},
     model::{Explanation, Model},
-    train::pipeline,
+    train::prepare,
 };
 
 const FILE: &str = "review.json";
@@ -165,7 +165,7 @@ impl Project {
     /// The training photos that are most like the explained one, as far as they can be read. Only a quick model can tell.
     pub(crate) fn nearest_photos(&self, model: &Model, explanation: &Explanation) -> Vec<String> {
         let read = |spec| {
-            pipeline::read_for(
+            prepare::read_for(
                 Env::process(),
                 &spec,
                 &self.source(),
@@ -200,7 +200,7 @@ impl Project {
         let model = trained.model();
         let marks = self.marks();
         let path = self.path().join(FILE);
-        let data = pipeline::read_for(
+        let data = prepare::read_for(
             Env::process(),
             &model.spec,
             &self.source(),

@@ -24,7 +24,7 @@ use super::{
     error::{ProjectError, failed, refused},
     folder::Project,
 };
-use crate::{data::Reading, env::Env, model::Model, train::pipeline};
+use crate::{data::Reading, env::Env, model::Model, train::prepare};
 
 const FILE: &str = "trained.json";
 
@@ -181,7 +181,7 @@ impl Project {
     fn presumed_examples(&self, model: &Model) -> Examples {
         let spec = &model.spec;
         let fits = if self.has_table() {
-            let data = pipeline::read_for(
+            let data = prepare::read_for(
                 Env::process(),
                 spec,
                 &self.source(),

@@ -16,7 +16,7 @@ use crate::{
     model::{Explanation, Model, bulk::read_photo, report::mistakes::PhotoPaths},
     system::pool::Pool,
     text::shown_path,
-    train::pipeline,
+    train::prepare,
 };
 
 pub(super) fn explain(
@@ -68,7 +68,7 @@ fn name_nearest(
         return Ok(());
     };
     let data =
-        pipeline::read_for(Env::process(), &spec, source, Reading::default(), &mut |_: &_| ())?;
+        prepare::read_for(Env::process(), &spec, source, Reading::default(), &mut |_: &_| ())?;
     let paths = PhotoPaths::of(source);
     for sample in explanation.nearest(&data, Explanation::NEAREST) {
         let class = &data.names()[usize::from(data.train_split().labels()[sample])];

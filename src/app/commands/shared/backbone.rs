@@ -16,10 +16,10 @@ use crate::{
     events::{Event, EventSink, notes::note},
     job::prepare_with_best_weights,
     model::Model,
-    node::joining::backbone::{Supply, load_backbone, with_backbone},
+    node::joining::backbone::{NetworkSource, load_backbone, with_backbone},
     spec::{Run, Spec},
     train::{
-        advice::pixel_note, config::SpecFlags, pipeline::dry_run::rehearse_tuning, sim::QuickModel,
+        advice::pixel_note, config::SpecFlags, prepare::dry_run::outline_tuning, sim::QuickModel,
     },
 };
 
@@ -27,8 +27,8 @@ pub(super) fn usual_network() -> Option<Config> {
     NetworkArgs { swarm: Config::default().swarm, ..NetworkArgs::default() }.visitor().ok()
 }
 
-pub(crate) fn supply(network: Option<&Config>) -> Supply<'_> {
-    Supply { network, usual_network, may_download, team: None, is_users_choice: false }
+pub(crate) fn supply(network: Option<&Config>) -> NetworkSource<'_> {
+    NetworkSource { network, usual_network, may_download, team: None, is_users_choice: false }
 }
 
 /// The run that the flags describe, for a command that only measures it. Notes go to standard error.
@@ -46,7 +46,7 @@ pub(crate) fn prepare_to_simulate(
     times_steps: bool,
 ) -> Result<(Run, Option<QuickModel>), CommandError> {
     let Some((run, quick_model)) =
-        rehearse_tuning(Env::process(), &args.clone().read()?, &mut to_stderr)?
+        outline_tuning(Env::process(), &args.clone().read()?, &mut to_stderr)?
     else {
         let run = prepare_to_measure(args)?;
         let quick_model = QuickModel::of(Env::process(), &run.spec);
@@ -70,7 +70,7 @@ pub(crate) fn require_backbone(
 
 /// The same for a model file that the user has named.
 pub(crate) fn require_backbone_of_file(model: &Model) -> Result<(), CommandError> {
-    let supply = Supply { is_users_choice: true, ..supply(None) };
+    let supply = NetworkSource { is_users_choice: true, ..supply(None) };
     Ok(model
         .specs()
         .try_for_each(|spec| load_backbone(Env::process(), &spec, supply, &mut to_stderr))?)

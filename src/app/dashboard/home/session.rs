@@ -35,7 +35,7 @@ use crate::{
     model::Model,
     node::{
         Network,
-        joining::backbone::{Supply, load_backbone},
+        joining::backbone::{NetworkSource, load_backbone},
     },
     project::{Project, Projects},
     system::naming::random_text,
@@ -214,7 +214,7 @@ impl Session {
             load_backbone(
                 Env::process(),
                 &spec,
-                Supply::on(&self.host.visitor, self.host.may_download),
+                NetworkSource::on(&self.host.visitor, self.host.may_download),
                 &mut |_: &_| (),
             )?;
         }

@@ -1,0 +1,150 @@
+//! The stages of a run that starts from a model: `--init`.
+
+use std::path::Path;
+
+use super::{request::Request, unseen::read_to_continue, work::Work};
+use crate::{
+    backbone::FeaturesError,
+    data::{Data, Remark, SampleKind, listed_names, memory},
+    events::Stage,
+    ff::Target,
+    model::{Model, ModelError, begin_with, renew_start},
+    spec::{Preset, Run, Spec, SpecBuilder, shape_of},
+    text::NameIndex,
+    train::config::SpecArgsError,
+};
+
+/// A model's tensors, and the network with its optimiser state.
+const MODEL_COPIES: u64 = 4;
+
+/// The model that a run starts from, and its file.
+pub(super) struct InitialModel<'a> {
+    path: &'a Path,
+    file: Vec<u8>,
+    model: Model,
+}
+
+impl InitialModel<'_> {
+    pub(super) fn spec(&self) -> &Spec {
+        &self.model.spec
+    }
+}
+
+/// Reads the model. Of an ensemble, it takes the member that `--tune` names.
+pub(super) fn open<'a>(
+    request: &Request<'_>,
+    work: &dyn Work<'_>,
+    path: &'a Path,
+) -> Result<InitialModel<'a>, ModelError> {
+    let unreadable = |source| ModelError::Io { path: path.display().to_string(), source };
+    let file = std::fs::read(path).map_err(unreadable)?;
+    memory::require(MODEL_COPIES * file.len() as u64).map_err(unreadable)?;
+
+    let model = Model::read(path, &file)?;
+    let is_ensemble = model.is_ensemble();
+    let model = model.into_start(request.settings().tune);
+    if is_ensemble {
+        let tunes = model.spec.form.is_fine_tuning();
+        let member = if tunes { "tuned" } else { "quick" };
+        work.note(format!("--init continues only the {member} model of this ensemble; --tune {} takes the other, and --tune without --init trains both anew", !tunes));
+    }
+    Ok(InitialModel { path, file, model })
+}
+
+/// Reads the files as the initial model did, and tells the user what they hold.
+pub(super) fn read(
+    request: &Request<'_>,
+    work: &mut dyn Work<'_>,
+    initial: &Spec,
+) -> Result<Data, FeaturesError> {
+    let session = work.session_mut();
+    session.initial_network = initial.pretrained_weights().cloned();
+    session.expect_frame_of(initial);
+
+    let data = read_to_continue(work, request.config, initial)?;
+    let lost = lost_classes(&data, initial);
+    let data = data.with_remark(lost);
+    work.show(&data, false);
+    Ok(data)
+}
+
+/// The run with the initial model's shape wherever no setting is typed, and the settings of both together.
+pub(super) fn inherit(
+    request: &Request<'_>,
+    initial: &Spec,
+    data: Data,
+) -> Result<(Run, SpecBuilder), SpecArgsError> {
+    let typed = request.settings();
+    let mut inherited = shape_of(initial);
+    if data.task() != initial.task() {
+        inherited.task = None;
+        inherited.adjust_logits = None;
+    }
+    if initial.network.layers.is_convolutional()
+        && data.sample_kind() != SampleKind::Photos
+        && typed.wants_convolutions(&data)
+    {
+        inherited.recipe = Some(Preset::Images);
+    }
+
+    let settings = typed.clone().or(inherited.clone());
+    let spec = typed.build_over(inherited, &data).map_err(SpecArgsError::Spec)?;
+    Ok((Run { spec, data, start: None }, settings))
+}
+
+/// Gives the run the initial model's weights, and what its trials find.
+pub(super) fn begin(
+    work: &mut dyn Work<'_>,
+    InitialModel { path, file, model }: InitialModel<'_>,
+    mut run: Run,
+    settings: &SpecBuilder,
+) -> Result<Run, SpecArgsError> {
+    let keeps_heads = run.spec.has_outputs_of(&model.spec);
+    if keeps_heads {
+        run.spec.set_target(model.spec.target().uncalibrated());
+    }
+
+    // A calibration must be fitted to the continued network. Trials of classes start from scratch, which keeps their run ids.
+    if run.spec.target().needs_validation() {
+        run = work.select(begin_with(run, path, file.into())?, settings, Stage::Train)?;
+        if keeps_heads {
+            run.spec.set_target(less_confident(run.spec.target(), model.spec.target()));
+        }
+        run = renew_start(run)?;
+    } else {
+        run = begin_with(work.select(run, settings, Stage::Train)?, path, file.into())?;
+    }
+
+    match model.spec.frozen_weights() {
+        Some(weights) => work.freeze_weights(run, weights),
+        None => Ok(run),
+    }
+}
+
+/// The initial model may know the samples that trials hold out, so they cannot sharpen its answers or narrow its interval.
+fn less_confident(found: &Target, initial: &Target) -> Target {
+    let wider = if interval_width(initial) > interval_width(found) { initial } else { found };
+    wider.clone().without_affine()
+}
+
+/// The width of the interval around a typical number.
+fn interval_width(target: &Target) -> Option<f64> {
+    let scale = target.as_number()?;
+    let typical = (scale.mean() - scale.origin()) / scale.unit();
+    let [low, high] = scale.estimate(typical as f32).interval?;
+    Some(high - low)
+}
+
+/// Says which classes of the initial model the samples lack.
+fn lost_classes(data: &Data, initial: &Spec) -> Option<Remark> {
+    let mut lost = initial.form.names(initial.network.classes);
+    let kept = NameIndex::new(data.names());
+    lost.retain(|name| kept.position(name).is_none());
+    if lost.is_empty() || data.task() != initial.task() || initial.target().as_number().is_some() {
+        return None;
+    }
+    let names = listed_names(&lost);
+    Some(Remark::Other(format!(
+        "the new model no longer knows {names} (to keep the classes of --init, give their samples too)"
+    )))
+}
