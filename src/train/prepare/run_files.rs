@@ -28,7 +28,7 @@ pub(crate) fn samples_of(
             .unless_cancelled()?;
     let mut earlier = earlier_rules(spec, source, found.as_ref().ok());
     if request.hints.split.rule == SplitRule::Stable {
-        earlier.retain(|rules| *rules == Rules::V06);
+        earlier.retain(|rules| rules.has_stable_split());
     }
 
     // Features and photos take long, so they are first made only of sets that have the run's classes.
@@ -59,13 +59,17 @@ fn pooled_samples_of(
     pooled: &Pooled,
     request: &DataRequest,
 ) -> Result<Data, FeaturesError> {
-    let found = work.read_pooled(pooled, &request.with_rules(Rules::Current)).unless_cancelled()?;
+    let found =
+        work.read_pooled(pooled, &request.with_rules(Rules::default())).unless_cancelled()?;
     if request.hints.split.rule == SplitRule::Stable
         || found.as_ref().is_ok_and(|data| data.has_id(&spec.data))
     {
         return found;
     }
-    match work.read_pooled(pooled, &request.with_rules(Rules::V03)).unless_cancelled()? {
+    match work
+        .read_pooled(pooled, &request.with_rules(Rules::WITH_UNGROUPED_FEATURES))
+        .unless_cancelled()?
+    {
         Ok(earlier) if earlier.has_id(&spec.data) => Ok(earlier),
         _ => found,
     }
@@ -195,11 +199,6 @@ fn earlier_rules(spec: &Spec, source: &Source, found: Option<&Data>) -> Vec<Rule
     let has_changed =
         if is_table { may_be_split } else { found.is_none_or(Data::has_newer_layout) };
     let may_be_legacy = may_be_split && spec.form.may_be_legacy();
-    let rules = [
-        (Rules::V06, has_changed),
-        (Rules::V03, has_changed),
-        (Rules::V02, has_changed),
-        (Rules::V01, may_be_legacy),
-    ];
-    rules.into_iter().filter_map(|(rules, may_differ)| may_differ.then_some(rules)).collect()
+    let may_differ = |rules: &Rules| if rules.is_legacy() { may_be_legacy } else { has_changed };
+    Rules::EARLIER.into_iter().filter(may_differ).collect()
 }

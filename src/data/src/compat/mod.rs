@@ -23,6 +23,25 @@ pub enum Rules {
 }
 
 impl Rules {
+    /// The rules of all earlier versions, the latest first. A stored run may have been read by any of them.
+    pub const EARLIER: [Self; 4] = [Self::V06, Self::V03, Self::V02, Self::V01];
+
+    /// The latest rules under which more of a table's columns became inputs than today.
+    pub const WITH_MORE_INPUTS: Self = Self::V06;
+
+    /// The latest rules under which a project's features were split without regard to near copies.
+    pub const WITH_UNGROUPED_FEATURES: Self = Self::V03;
+
+    /// Whether a set can be split by [`SplitRule::Stable`](crate::SplitRule::Stable).
+    pub fn has_stable_split(self) -> bool {
+        self.behaviour().has_stable_split
+    }
+
+    /// Whether these are the rules of the first release, whose specs have a format of their own.
+    pub fn is_legacy(self) -> bool {
+        self == Self::V01
+    }
+
     pub(crate) fn behaviour(self) -> &'static Behaviour {
         self.row().1
     }
