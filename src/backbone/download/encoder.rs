@@ -11,7 +11,7 @@ use std::{
 use sha2::{Digest as _, Sha256};
 
 use super::{
-    failure::{HubError, Progress},
+    failure::{HubError, OnProgress},
     hub::Hub,
     repository::Repository,
     request::Part,
@@ -76,7 +76,7 @@ impl<'a> EncoderDownload<'a> {
         hub: &Hub,
         name: &'a HubName,
         expected: Option<&'a BackboneId>,
-        watch: &mut dyn FnMut(Progress),
+        watch: &mut OnProgress<'_>,
     ) -> Result<Self, HubError> {
         let mut repository = Repository::new(hub, name, watch);
         if expected.is_some() && repository.read(CONFIG, &Part::From(0))?.is_none() {
@@ -111,7 +111,7 @@ impl<'a> EncoderDownload<'a> {
         if sha256.is_none() && expected.is_none() {
             sha256 = repository.read_optional(WEIGHTS, &Part::Head)?.and_then(|reply| reply.sha256);
         }
-        let licence = repository.licence();
+        let licence = repository.licence()?;
         Ok(Self {
             name,
             expected,
@@ -142,14 +142,13 @@ impl<'a> EncoderDownload<'a> {
         &self,
         env: &Env,
         hub: &Hub,
-        watch: &mut dyn FnMut(Progress),
+        watch: &mut OnProgress<'_>,
     ) -> Result<(), HubError> {
         let range = self.range();
         let key = blake3::hash(format!("{} {:?} {range:?}", self.origin, self.sha256).as_bytes());
-        let partial = model_path(env, &key.to_hex()).and_then(|target| {
-            PartialFile::claim(&target, hub.sleep, || watch(Progress::OtherProcess))
-        });
-        let mut partial = partial.map_err(ImportError::Cache)?;
+        let target = model_path(env, &key.to_hex()).map_err(ImportError::Cache)?;
+        let mut partial = PartialFile::claim(hub, &target, watch)?;
+
         // Another process may have finished meanwhile, or the commit has been asked for under another name.
         if let Some(id) = self.expected.cloned().or_else(|| pinned(env, &self.origin.to_string()))
             && missing_networks(env, &id).is_empty()
@@ -164,8 +163,8 @@ impl<'a> EncoderDownload<'a> {
             size: self.index.file_len(),
             range,
         };
-        let file = Transfer::new(&hub.environment, &wanted, &mut partial, watch)
-            .run(hub.sleep, |partial| self.verify(partial.rewound()?))?;
+        let file = Transfer::new(hub, &wanted, &mut partial, watch)
+            .run(|partial| self.verify(partial.rewound()?))?;
         // The download makes room for its result. After a failure of this machine, it serves the next attempt.
         if !file.as_ref().is_err_and(ImportError::is_local) {
             partial.clear().map_err(ImportError::Cache)?;

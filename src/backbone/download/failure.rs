@@ -6,6 +6,7 @@ use url::Url;
 
 use crate::{
     backbone::encoders::error::ImportError,
+    env::Cancelled,
     text::{duration, shown},
 };
 
@@ -24,6 +25,9 @@ pub(crate) enum Progress {
     /// A request failed, and the next one follows after `wait`.
     Retry { why: String, wait: Duration },
 }
+
+/// Receives the news of a download. Its error ends the download.
+pub(crate) type OnProgress<'a> = dyn FnMut(Progress) -> Result<(), Cancelled> + 'a;
 
 /// Why a request or a whole download failed.
 #[derive(Debug, thiserror::Error)]
@@ -56,6 +60,8 @@ pub(crate) enum DownloadError {
     Redirects,
     #[error("it cannot be cached: {0}")]
     Disk(#[from] io::Error),
+    #[error(transparent)]
+    Cancelled(#[from] Cancelled),
 }
 
 fn advice(code: u16, wait: Option<Duration>) -> String {
@@ -127,6 +133,8 @@ pub(crate) enum HubError {
     Download(DownloadError),
     #[error(transparent)]
     Import(#[from] ImportError),
+    #[error(transparent)]
+    Cancelled(Cancelled),
 }
 
 impl From<DownloadError> for HubError {
@@ -143,6 +151,8 @@ impl HubError {
     fn of_public_file(error: DownloadError) -> Self {
         if let DownloadError::Disk(error) = error {
             ImportError::Cache(error).into()
+        } else if let DownloadError::Cancelled(cancelled) = error {
+            Self::Cancelled(cancelled)
         } else {
             Self::Download(error)
         }
@@ -159,7 +169,7 @@ pub(crate) enum FetchError {
     #[error("{0}")]
     Shortage(String),
     #[error(transparent)]
-    Cancelled(#[from] crate::env::Cancelled),
+    Cancelled(#[from] Cancelled),
 }
 
 impl From<String> for FetchError {
@@ -170,9 +180,12 @@ impl From<String> for FetchError {
 
 impl From<HubError> for FetchError {
     fn from(error: HubError) -> Self {
-        match matches!(&error, HubError::Import(error) if error.is_shortage()) {
-            true => Self::Shortage(error.to_string()),
-            false => Self::Unavailable(error.to_string()),
+        if let HubError::Cancelled(cancelled) = error {
+            Self::Cancelled(cancelled)
+        } else if matches!(&error, HubError::Import(error) if error.is_shortage()) {
+            Self::Shortage(error.to_string())
+        } else {
+            Self::Unavailable(error.to_string())
         }
     }
 }

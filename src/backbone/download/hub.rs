@@ -11,14 +11,14 @@ use ffp2p_proto::Hash;
 
 use super::{
     environment::Environment,
-    failure::{self, DownloadError, Progress},
+    failure::{self, DownloadError, OnProgress},
     transfer::{PartialFile, Transfer, Wanted},
 };
 use crate::{
     backbone::{encoders::tensor_index::WEIGHTS, hub_file::HubFile, weights::missing_networks},
     cache::models,
     data::BackboneId,
-    env::Env,
+    env::{Cancelled, Env},
     events::report_parts::Download,
     spec::{HubName, origin_of},
 };
@@ -38,12 +38,16 @@ pub(crate) struct Hub {
     pub(super) env: Env,
     pub(super) environment: Environment,
     /// Tests do not wait.
-    pub(super) sleep: fn(Duration),
+    pub(super) sleep: fn(&Env, Duration) -> Result<(), Cancelled>,
 }
 
 impl Hub {
     pub(crate) fn of(env: &Env) -> Self {
-        Self { env: env.clone(), environment: Environment::of_process(), sleep: std::thread::sleep }
+        Self { env: env.clone(), environment: Environment::of_process(), sleep: Env::sleep }
+    }
+
+    pub(super) fn wait(&self, duration: Duration) -> Result<(), Cancelled> {
+        (self.sleep)(&self.env, duration)
     }
 
     /// The endpoint's host and port, without any password.
@@ -105,7 +109,7 @@ impl Hub {
     pub(crate) fn download(
         &self,
         file: &HubFile,
-        watch: &mut dyn FnMut(Progress),
+        watch: &mut OnProgress<'_>,
     ) -> Result<(), DownloadError> {
         let target = models::model_path(&self.env, &file.blob.hash.to_string())?;
         self.download_to(
@@ -122,10 +126,9 @@ impl Hub {
         file: &HubFile,
         target: &Path,
         keep: impl FnOnce(&[u8]) -> io::Result<()>,
-        watch: &mut dyn FnMut(Progress),
+        watch: &mut OnProgress<'_>,
     ) -> Result<(), DownloadError> {
-        let waiting = || watch(Progress::OtherProcess);
-        let mut partial = PartialFile::claim(target, self.sleep, waiting)?;
+        let mut partial = PartialFile::claim(self, target, watch)?;
         if models::read_verified(&self.env, target, file.blob).is_none() {
             let HubFile { repository, revision, name, blob, .. } = *file;
             let wanted =
@@ -133,8 +136,7 @@ impl Hub {
             let verify = |partial: &mut PartialFile| {
                 Ok(Some(partial.read(blob.size)?).filter(|bytes| Hash::of(bytes) == blob.hash))
             };
-            let bytes = Transfer::new(&self.environment, &wanted, &mut partial, watch)
-                .run(self.sleep, verify)?;
+            let bytes = Transfer::new(self, &wanted, &mut partial, watch).run(verify)?;
             // The disk may lack room for both files.
             partial.clear()?;
             keep(&bytes)?;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use super::failure::Progress;
 use crate::{
     data::{BackboneId, MAX_PHOTO_SIDE},
-    env::Env,
+    env::{Cancelled, Env},
     events::{EventSink, Note, NoteKind, Topic, notes::note},
     spec::{origin_of, pinned_encoders, pretrained_of, text_description},
     text::{duration, megabytes},
@@ -14,19 +14,18 @@ use crate::{
 /// The pause between notes doubles from a second to this.
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 
-/// A progress callback for a file of `size` bytes, which `what` describes.
+/// A progress callback for a file of `size` bytes, which `what` describes. It also pauses or cancels the download.
 pub(crate) fn download_notes(
     env: &Env,
     sink: &mut dyn EventSink,
     what: &str,
     size: u64,
-) -> impl FnMut(Progress) {
+) -> impl FnMut(Progress) -> Result<(), Cancelled> {
     let mut began = Instant::now();
     let mut before = 0;
     let mut next = Duration::from_secs(1);
-    let env = env.clone();
     move |progress| {
-        _ = env.check();
+        env.check()?;
         let message = match progress {
             Progress::OtherProcess => format!("waiting for another process that downloads {what}"),
             Progress::Begun { kept } => {
@@ -42,7 +41,7 @@ pub(crate) fn download_notes(
                 // After a restart the earlier bytes no longer count.
                 before = if done <= before { 0 } else { before };
                 if passed < next {
-                    return;
+                    return Ok(());
                 }
                 next = passed + passed.min(MAX_PAUSE);
                 let left = passed.as_secs_f64() * (size - done) as f64 / (done - before) as f64;
@@ -50,7 +49,8 @@ pub(crate) fn download_notes(
                 let size = megabytes(size);
                 let message =
                     format!("downloading: {done} of {size}, about {} left", duration(left));
-                return sink.on_note(NoteKind::Progress, &message);
+                sink.on_note(NoteKind::Progress, &message);
+                return Ok(());
             }
             Progress::Retry { why, wait } if wait.is_zero() => {
                 format!("download: {why}; trying again")
@@ -60,6 +60,7 @@ pub(crate) fn download_notes(
             }
         };
         note(sink, Note::about(Topic::Task, message));
+        Ok(())
     }
 }
 

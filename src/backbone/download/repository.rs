@@ -8,7 +8,7 @@ use std::{
 use url::Url;
 
 use super::{
-    failure::{DownloadError, Progress},
+    failure::{DownloadError, OnProgress, Progress},
     hub::Hub,
     request::{self, Part},
     transfer::FALLBACK_REVISION,
@@ -38,13 +38,13 @@ pub(super) struct Repository<'a> {
     /// The first commit that the server has named.
     commit: Option<HubName>,
     token: Option<String>,
-    watch: &'a mut dyn FnMut(Progress),
+    watch: &'a mut OnProgress<'a>,
     /// Whether the hub has said that only a file is missing.
     pub(super) is_known: bool,
 }
 
 impl<'a> Repository<'a> {
-    pub(super) fn new(hub: &'a Hub, name: &HubName, watch: &'a mut dyn FnMut(Progress)) -> Self {
+    pub(super) fn new(hub: &'a Hub, name: &HubName, watch: &'a mut OnProgress<'a>) -> Self {
         Self {
             hub,
             name: name.clone(),
@@ -86,8 +86,8 @@ impl<'a> Repository<'a> {
             };
             let wait = error.pause(Duration::from_secs(1 << retries));
             let Some(wait) = wait.filter(|_| retries < MAX_RETRIES) else { return Err(error) };
-            (self.watch)(Progress::Retry { why: error.to_string(), wait });
-            (self.hub.sleep)(wait);
+            (self.watch)(Progress::Retry { why: error.to_string(), wait })?;
+            self.hub.wait(wait)?;
             retries += 1;
         }
     }
@@ -138,13 +138,14 @@ impl<'a> Repository<'a> {
     }
 
     /// What its model card says of the licence. An unreadable card is no reason to do without the network.
-    pub(super) fn licence(&mut self) -> String {
+    pub(super) fn licence(&mut self) -> Result<String, DownloadError> {
         match self.read("README.md", &Part::From(0)) {
             Ok(card) => {
                 let name = card.and_then(|card| licence_in(&String::from_utf8_lossy(&card.bytes)));
-                format!("{} licence", name.as_deref().unwrap_or("no stated"))
+                Ok(format!("{} licence", name.as_deref().unwrap_or("no stated")))
             }
-            Err(error) => format!("licence unknown: {error}"),
+            Err(error @ DownloadError::Cancelled(_)) => Err(error),
+            Err(error) => Ok(format!("licence unknown: {error}")),
         }
     }
 }

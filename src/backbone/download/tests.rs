@@ -16,7 +16,12 @@ use super::{
     transfer::{MAX_REQUESTS, MAX_RETRIES, PartialFile, path_for},
     *,
 };
-use crate::{backbone::HubFile, env::Env, spec::HubName};
+use crate::{
+    backbone::HubFile,
+    env::{Cancelled, Env},
+    spec::HubName,
+    system::control::JobControl,
+};
 
 const SIZE: usize = 1000;
 
@@ -115,6 +120,21 @@ fn serve(replies: impl IntoIterator<Item = Reply>) -> (String, Receiver<String>)
     (format!("http://{address}"), requests)
 }
 
+fn hub_with(variables: &[(&str, &str)]) -> Hub {
+    Hub {
+        env: Env::process().clone(),
+        environment: Environment::of(variables),
+        sleep: |env, _| env.check(),
+    }
+}
+
+fn recorder(all: &mut Vec<Progress>) -> impl FnMut(Progress) -> Result<(), Cancelled> {
+    |progress| {
+        all.push(progress);
+        Ok(())
+    }
+}
+
 /// A machine with an empty cache.
 struct Machine {
     target: PathBuf,
@@ -130,14 +150,10 @@ impl Machine {
 
     /// Checks that success means the right file and nothing else, and failure no file.
     fn download_with(&mut self, variables: &[(&str, &str)]) -> Result<(), String> {
-        let hub = Hub {
-            env: Env::process().clone(),
-            environment: Environment::of(variables),
-            sleep: drop,
-        };
+        let hub = hub_with(variables);
         let keep = |bytes: &[u8]| fs::write(&self.target, bytes);
-        let result = hub
-            .download_to(&file(), &self.target, keep, &mut |progress| self.progress.push(progress));
+        let result =
+            hub.download_to(&file(), &self.target, keep, &mut recorder(&mut self.progress));
         assert_eq!(fs::read(&self.target).ok(), result.is_ok().then(content));
         result.map_err(|error| error.to_string())
     }
@@ -155,13 +171,9 @@ impl Machine {
     /// Why a repository with these replies is refused.
     fn refusal(&mut self, replies: impl IntoIterator<Item = Reply>) -> String {
         let (endpoint, _) = serve(replies);
-        let hub = Hub {
-            env: Env::process().clone(),
-            environment: Environment::of(&[("HF_ENDPOINT", &endpoint)]),
-            sleep: drop,
-        };
+        let hub = hub_with(&[("HF_ENDPOINT", &endpoint)]);
         let name = HubName::parse("a/b").unwrap();
-        let watch = &mut |progress| self.progress.push(progress);
+        let watch = &mut recorder(&mut self.progress);
         EncoderDownload::prepare(&hub, &name, None, watch).err().unwrap().to_string()
     }
 
@@ -284,32 +296,52 @@ fn proxies_get_the_name_of_the_endpoint() {
 #[test]
 fn a_second_process_waits_for_the_first_but_not_for_ever() {
     let mut machine = Machine::new();
-    let mut first = PartialFile::claim(&machine.target, drop, || ()).ok();
     let (endpoint, requests) = serve([Reply::Whole(SIZE)]);
-    let hub = Hub {
-        env: Env::process().clone(),
-        environment: Environment::of(&[("HF_ENDPOINT", &endpoint)]),
-        sleep: drop,
-    };
+    let hub = hub_with(&[("HF_ENDPOINT", &endpoint)]);
+    let mut first = PartialFile::claim(&hub, &machine.target, &mut |_| Ok(())).ok();
     let mut finish_first = |progress| {
         assert_eq!(progress, Progress::OtherProcess);
         fs::write(&machine.target, content()).unwrap();
         first.take();
+        Ok(())
     };
     hub.download_to(&file(), &machine.target, |_| Ok(()), &mut finish_first).unwrap();
     assert!(first.is_none() && requests.try_recv().is_err());
 
     fs::remove_file(&machine.target).unwrap();
-    let _suspended = PartialFile::claim(&machine.target, drop, || ()).unwrap();
+    let _suspended = PartialFile::claim(&hub, &machine.target, &mut |_| Ok(())).unwrap();
     machine.download_with(&[("HF_ENDPOINT", &endpoint)]).unwrap();
     assert_eq!(machine.progress[0], Progress::OtherProcess);
 }
 
 #[test]
+fn a_cancelled_download_keeps_its_bytes_and_is_not_retried() {
+    // The callback notices the cancellation, or else the pause before the next request does.
+    for answer in [Err(Cancelled), Ok(())] {
+        let (endpoint, requests) = serve([Reply::Range(400), Reply::Range(SIZE)]);
+        let control = JobControl::new();
+        let env = Env::for_job(None, None, &control).interruptible();
+        let hub = Hub { env, ..hub_with(&[("HF_ENDPOINT", &endpoint)]) };
+        let mut cancel = |progress| {
+            if progress != Progress::Received(400) {
+                return Ok(());
+            }
+            control.cancel();
+            answer
+        };
+
+        let machine = Machine::new();
+        let error = hub.download_to(&file(), &machine.target, |_| Ok(()), &mut cancel).unwrap_err();
+        assert!(matches!(error.into(), FetchError::Cancelled(_)));
+        assert_eq!(fs::read(path_for(&machine.target)).unwrap(), content()[..400]);
+        assert_eq!(requests.try_iter().count(), 1);
+    }
+}
+
+#[test]
 fn the_clients_cache_counts_only_with_the_right_hash() {
     let folder = tempfile::tempdir().unwrap();
-    let environment = Environment::of(&[("HF_HOME", folder.path().to_str().unwrap())]);
-    let hub = Hub { env: Env::process().clone(), environment, sleep: drop };
+    let hub = hub_with(&[("HF_HOME", folder.path().to_str().unwrap())]);
     for (revision, bytes, is_found) in [("old", vec![7; SIZE], false), ("new", content(), true)] {
         let snapshot = folder.path().join("hub/models--a--b/snapshots").join(revision);
         fs::create_dir_all(&snapshot).unwrap();
@@ -322,14 +354,10 @@ fn the_clients_cache_counts_only_with_the_right_hash() {
 fn a_file_that_exceeds_the_disk_is_not_begun() {
     let size = 1 << 60;
     let (endpoint, _) = serve([status(&format!("206 Part\r\ncontent-range: bytes 0-9/{size}"))]);
-    let hub = Hub {
-        env: Env::process().clone(),
-        environment: Environment::of(&[("HF_ENDPOINT", &endpoint)]),
-        sleep: drop,
-    };
+    let hub = hub_with(&[("HF_ENDPOINT", &endpoint)]);
     let huge = HubFile { blob: BlobRef { size, ..file().blob }, ..file() };
     let machine = Machine::new();
-    let error = hub.download_to(&huge, &machine.target, |_| Ok(()), &mut drop).unwrap_err();
+    let error = hub.download_to(&huge, &machine.target, |_| Ok(()), &mut |_| Ok(())).unwrap_err();
     assert!(matches!(error.into(), FetchError::Shortage(why) if why.contains("can spare")));
     assert!(!path_for(&machine.target).exists());
 }

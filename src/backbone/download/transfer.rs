@@ -12,8 +12,8 @@ use ffp2p_files::{LockedFile, atomic_file::folder_of, create_private_folder, ope
 use url::Url;
 
 use super::{
-    environment::Environment,
-    failure::{DownloadError, Progress},
+    failure::{DownloadError, OnProgress, Progress},
+    hub::Hub,
     request::{self, Answer, Part},
 };
 use crate::{
@@ -43,10 +43,10 @@ pub(super) struct Wanted<'a> {
 }
 
 pub(super) struct Transfer<'a> {
-    environment: &'a Environment,
+    hub: &'a Hub,
     file: &'a Wanted<'a>,
     partial: &'a mut PartialFile,
-    watch: &'a mut dyn FnMut(Progress),
+    watch: &'a mut OnProgress<'a>,
     revision: &'a str,
     token: Option<String>,
     /// Whether a server has sent bytes of the file, or asked for patience.
@@ -60,18 +60,18 @@ pub(super) struct Transfer<'a> {
 
 impl<'a> Transfer<'a> {
     pub(super) fn new(
-        environment: &'a Environment,
+        hub: &'a Hub,
         file: &'a Wanted<'a>,
         partial: &'a mut PartialFile,
-        watch: &'a mut dyn FnMut(Progress),
+        watch: &'a mut OnProgress<'a>,
     ) -> Self {
         Self {
-            environment,
+            hub,
             file,
             partial,
             watch,
             revision: file.revision,
-            token: environment.token(),
+            token: hub.environment.token(),
             has_answered: false,
             has_begun: false,
             is_resumed: false,
@@ -82,7 +82,6 @@ impl<'a> Transfer<'a> {
     /// `verify` turns the finished download into the result, or returns `None` if its bytes are wrong.
     pub(super) fn run<T>(
         mut self,
-        sleep: fn(Duration),
         verify: impl Fn(&mut PartialFile) -> io::Result<Option<T>>,
     ) -> Result<T, DownloadError> {
         let mut requests = 0;
@@ -108,8 +107,8 @@ impl<'a> Transfer<'a> {
             let Some(wait) = self.pause_after(&error, retries).filter(|_| is_allowed) else {
                 return Err(error);
             };
-            (self.watch)(Progress::Retry { why: error.to_string(), wait });
-            sleep(wait);
+            (self.watch)(Progress::Retry { why: error.to_string(), wait })?;
+            self.hub.wait(wait)?;
         }
     }
 
@@ -151,12 +150,13 @@ impl<'a> Transfer<'a> {
         if kept >= wanted {
             return Ok(());
         }
-        let address =
-            address(self.environment.endpoint()?.as_str(), repository, self.revision, name);
+
+        let environment = &self.hub.environment;
+        let address = address(environment.endpoint()?.as_str(), repository, self.revision, name);
         let next = range.start + kept;
         let address = Url::parse(&address).map_err(|_| DownloadError::Redirects)?;
         let Answer { start, size, mut body, .. } =
-            request::get(self.environment, &address, self.token.as_deref(), &Part::From(next))?;
+            request::get(environment, &address, self.token.as_deref(), &Part::From(next))?;
         if size.is_some_and(|size| size != self.file.size) {
             return Err(DownloadError::OtherFile);
         }
@@ -167,7 +167,7 @@ impl<'a> Transfer<'a> {
         self.partial.check_room(wanted - kept)?;
         self.has_answered = true;
         if !std::mem::replace(&mut self.has_begun, true) {
-            (self.watch)(Progress::Begun { kept });
+            (self.watch)(Progress::Begun { kept })?;
         }
         let broken = |error| DownloadError::of_body(&error);
         // A server that ignores the range sends everything again.
@@ -181,7 +181,7 @@ impl<'a> Transfer<'a> {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(broken(error)),
             }
-            (self.watch)(Progress::Received(self.partial.len()));
+            (self.watch)(Progress::Received(self.partial.len()))?;
         }
         Ok(())
     }
@@ -211,16 +211,17 @@ pub(super) fn path_for(target: &Path) -> PathBuf {
 }
 
 impl PartialFile {
-    /// Opens the partial file of `target`. If another process has it, this calls `waiting` and waits.
+    /// Opens the partial file of `target`. If another process has it, this tells `watch` and waits.
     pub(super) fn claim(
+        hub: &Hub,
         target: &Path,
-        sleep: fn(Duration),
-        waiting: impl FnOnce(),
-    ) -> io::Result<Self> {
+        watch: &mut OnProgress<'_>,
+    ) -> Result<Self, DownloadError> {
         let folder = folder_of(target);
         let path = path_for(target);
         create_private_folder(folder)?;
-        let mut waiting = Some(waiting);
+
+        let mut has_told = false;
         let mut longest = 0;
         let mut idle = 0;
         while idle < MAX_IDLE_POLLS {
@@ -238,14 +239,16 @@ impl PartialFile {
                         _lock: Some(lock),
                     });
                 }
+                Err(TryLockError::WouldBlock) if has_told => {}
                 Err(TryLockError::WouldBlock) => {
-                    waiting.take().into_iter().for_each(|notify| notify())
+                    has_told = true;
+                    watch(Progress::OtherProcess)?;
                 }
                 // Some network file systems have no locks.
                 Err(TryLockError::Error(_)) => break,
             }
             (longest, idle) = if len > longest { (len, 0) } else { (longest, idle + 1) };
-            sleep(POLL);
+            hub.wait(POLL)?;
         }
         let file = tempfile::tempfile_in(folder)?;
         Ok(Self { file, path: None, folder: folder.to_owned(), len: 0, _lock: None })
