@@ -203,9 +203,14 @@ impl FeatureUpload {
             sized(backbone, own_side, listing.photos.len() as u32)
         };
         let files: Vec<_> = listing.photos.keys().take(MAX_UPLOAD_PHOTOS).copied().collect();
-        let mut visit = |take_file: &mut dyn FnMut(&[u8])| {
+        let mut visit = |offer: &mut dyn FnMut(&[u8]) -> bool| {
+            let mut goes_on = true;
             // A file that cannot be read again counts as unusable below.
-            let _ = images_below(folder, &mut |_, file| file.into_iter().for_each(&mut *take_file));
+            let _ = images_below(folder, &mut |_, file| {
+                if goes_on && let Ok(file) = file {
+                    goes_on = offer(file);
+                }
+            });
         };
         let computed = of_image_files(env, &files, &backbone, &mut visit, watch)?;
         let mut records = Vec::new();

@@ -137,11 +137,12 @@ impl Pooled {
             }
         }
         let remote = rows.len();
-        let mut visit = |offer: &mut dyn FnMut(&[u8])| {
-            photos
-                .iter()
-                .filter_map(|photo| read_bounded(&photo.path))
-                .for_each(|bytes| offer(&bytes));
+        let mut visit = |offer: &mut dyn FnMut(&[u8]) -> bool| {
+            for bytes in photos.iter().filter_map(|photo| read_bounded(&photo.path)) {
+                if !offer(&bytes) {
+                    break;
+                }
+            }
         };
         let computed = match watch {
             Some(watch) => of_image_files(env, &files, &self.backbone, &mut visit, watch)?,

@@ -8,7 +8,6 @@ use crate::{
     data::{Data, Frame, JpegWriter, Source, StoredRows, TryWatch, rescaled},
     env::Env,
     spec::{Spec, SpecBuilder},
-    system::pool::Pool,
 };
 
 /// How a tuning keeps and sends its photos.
@@ -82,12 +81,18 @@ pub(crate) fn reduce(
         store_each(env, images, source, frame, watch, |sample, photo| files.put(sample, photo))?;
         return Ok(images.with_jpeg_photos(&files));
     }
+
     let mut rows =
         StoredRows::new(scratch_store(env), count, frame.values()).map_err(FeaturesError::disk)?;
     store_each(env, images, source, frame, watch, |sample, photo| rows.put(&[sample], photo))?;
     let photos = images.with_photos(frame, &rows);
-    let compact = (storage == PhotoStorage::Compact).then(|| compact(env, images, &photos, frame));
-    Ok(compact.flatten().unwrap_or(photos))
+    if storage != PhotoStorage::Compact {
+        return Ok(photos);
+    }
+
+    let compact = compact(env, images, &photos, frame);
+    env.check()?;
+    Ok(compact.unwrap_or(photos))
 }
 
 fn store_each(
@@ -113,7 +118,7 @@ fn store_each(
     if done < count { Err(FeaturesError::changed(Some(source))) } else { Ok(()) }
 }
 
-/// The same set, with its photos stored at the size of their files. `None` unless enlarging those gives every pixel back.
+/// `photos`, stored at the size of their files. `None` unless enlarging gives every pixel back, or after a cancellation.
 fn compact(env: &Env, images: &Data, photos: &Data, frame: Frame) -> Option<Data> {
     let small = Frame::whole(images.usual_side());
     if small.side() >= frame.side() || images.has_oblong_files() {
@@ -123,7 +128,8 @@ fn compact(env: &Env, images: &Data, photos: &Data, frame: Frame) -> Option<Data
     let mut rows = StoredRows::new(scratch_store(env), count, small.values()).ok()?;
     let mut done = 0;
     let mut keep = |sample, photo: Vec<u8>| {
-        let is_kept = rescaled(&photo, small, frame) == photos.sample(sample)
+        let is_kept = env.check().is_ok()
+            && rescaled(&photo, small, frame) == photos.sample(sample)
             && rows.put(&[sample], &photo).is_ok();
         done += usize::from(is_kept);
         is_kept

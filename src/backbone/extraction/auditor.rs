@@ -23,7 +23,7 @@ pub(super) struct Audit {
     pub(super) took_us: u64,
 }
 
-/// Its thread ends with it, after the batch that is under way.
+/// Dropping an auditor ends its thread, and waits for the batch that is under way.
 pub(super) struct Auditor {
     /// The leases bound them: nothing is dealt out while the backlog is long.
     queued: VecDeque<(Hash, Vec<u8>)>,
@@ -92,5 +92,16 @@ impl Auditor {
         self.under_way -= 1;
         self.feed();
         Some(audit)
+    }
+}
+
+impl Drop for Auditor {
+    fn drop(&mut self) {
+        // The thread ends when it finds either channel closed.
+        self.audits = mpsc::sync_channel(0).1;
+        self.inputs = mpsc::sync_channel(0).0;
+        if let Some(thread) = self.thread.take() {
+            drop(thread.join());
+        }
     }
 }

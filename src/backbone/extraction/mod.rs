@@ -29,7 +29,7 @@ use crate::{
         BackboneId, Data, FileHash, Source, StoredRows, Tones, TryWatch, Turn, Watch, cache_size,
         disk_room, memory, photo,
     },
-    env::Env,
+    env::{Cancelled, Env},
     ff::Workers as _,
     spec::feature_bytes,
     system::{activity::Working, control::CONTROL_POLL, pool::Pool},
@@ -89,8 +89,8 @@ pub(crate) fn extract_with(
     Ok(images.with_features(id.clone(), &features))
 }
 
-/// Passes image files to its argument.
-pub(super) type Visit<'a> = dyn FnMut(&mut dyn FnMut(&[u8])) + 'a;
+/// Passes image files to its argument, until that returns false.
+pub(super) type Visit<'a> = dyn FnMut(&mut dyn FnMut(&[u8]) -> bool) + 'a;
 
 /// The features of each of `files`, or `None` if it is no usable image. `visit` is called if the cache lacks any.
 pub(super) fn of_image_files(
@@ -110,7 +110,10 @@ pub(super) fn of_image_files(
     let mut work =
         Extraction::new(env, &Vec::from_iter(files.iter().map(key)), backbone, &prepare, watch)?;
     if !work.missing.is_empty() {
-        visit(&mut |file| work.offer(key(blake3::hash(file).as_bytes()), file));
+        visit(&mut |file| {
+            work.offer(key(blake3::hash(file).as_bytes()), file);
+            !work.is_cancelled()
+        });
         work.flush();
     }
     work.check()?;
@@ -245,7 +248,7 @@ struct Loaded<'a> {
 type Prepare<'a> = dyn Fn(&[u8]) -> Option<Vec<u8>> + Sync + 'a;
 
 struct Extraction<'a, 'w> {
-    env: Env,
+    env: &'a Env,
     backbone: Loaded<'a>,
     prepare: &'a Prepare<'a>,
     watch: &'a mut TryWatch<'w>,
@@ -259,7 +262,7 @@ struct Extraction<'a, 'w> {
     total: usize,
     batch: BTreeMap<FileHash, Vec<u8>>,
     features: StoredRows,
-    /// The first error, which ends the work.
+    /// The first error, which ends the work. A cancellation replaces it, and also drops the work that is under way.
     failure: Option<FeaturesError>,
     claim: Option<Claim>,
 }
@@ -267,7 +270,7 @@ struct Extraction<'a, 'w> {
 impl<'a, 'w> Extraction<'a, 'w> {
     /// Starts with the features that the cache has for the samples' `keys`.
     fn new(
-        env: &Env,
+        env: &'a Env,
         keys: &[FileHash],
         backbone: Loaded<'a>,
         prepare: &'a Prepare<'a>,
@@ -282,7 +285,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
         keys.iter().zip(0..).for_each(|(key, at)| missing.entry(*key).or_default().push(at));
         let pool = Pool::new(feature_threads(env));
         let mut work = Self {
-            env: env.clone(),
+            env,
             backbone,
             prepare,
             watch,
@@ -301,7 +304,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
                 // Pairs that share one network are different jobs.
                 let salt = blake3::hash(format!("{:?}", backbone.id).as_bytes());
                 let job = blake3::keyed_hash(salt.as_bytes(), keys.as_flattened());
-                work.take_cached(&mut cache, &job);
+                work.take_cached(&mut cache, &job)?;
                 // The set itself comes first.
                 work.cache = (2 * work.missing.len() as u64 * width as u64
                     <= disk_room(&scratch_folder(env)).max(cache_size()))
@@ -313,21 +316,20 @@ impl<'a, 'w> Extraction<'a, 'w> {
     }
 
     /// If another command is at work on the same photos, this one shows that progress until it ends or stalls.
-    fn take_cached(&mut self, cache: &mut OwnCache, job: &blake3::Hash) {
+    fn take_cached(&mut self, cache: &mut OwnCache, job: &blake3::Hash) -> Result<(), Cancelled> {
         let before = cache.records();
         self.put_cached(cache);
         let wanted = self.missing.len();
         if wanted == 0 {
-            return;
+            return Ok(());
         }
+
         let watch = |done| (self.watch)((done as usize).min(wanted - 1), wanted);
-        match cache.claim(job, &before, watch) {
-            Ok(claim) => self.claim = claim,
-            Err(cancelled) => self.failure = Some(cancelled.into()),
-        }
+        self.claim = cache.claim(job, &before, watch)?;
         if cache.records() != before {
             self.put_cached(cache);
         }
+        Ok(())
     }
 
     fn put_cached(&mut self, cache: &mut OwnCache) {
@@ -346,6 +348,10 @@ impl<'a, 'w> Extraction<'a, 'w> {
 
     fn check(&mut self) -> Result<(), FeaturesError> {
         self.failure.take().map_or(Ok(()), Err)
+    }
+
+    fn is_cancelled(&self) -> bool {
+        self.failure.as_ref().is_some_and(FeaturesError::is_cancelled)
     }
 
     fn row(&self, sample: usize) -> Vec<u8> {
@@ -378,17 +384,18 @@ impl<'a, 'w> Extraction<'a, 'w> {
 
     fn report(&mut self) {
         let delivered = self.shared.as_ref().map_or(0, SharedWork::delivered);
-        if let Err(cancelled) =
-            (self.watch)(self.total - self.missing.len() + delivered, self.total)
-        {
+        let done = self.total - self.missing.len() + delivered;
+        if let Err(cancelled) = (self.watch)(done, self.total) {
             self.failure = Some(cancelled.into());
         }
     }
 
     fn wait_while_paused(&mut self) {
-        while self.env.is_paused() && self.failure.is_none() {
+        while self.env.is_paused() && !self.is_cancelled() {
             self.report();
-            std::thread::sleep(CONTROL_POLL);
+            if let Err(cancelled) = self.env.sleep(CONTROL_POLL) {
+                self.failure = Some(cancelled.into());
+            }
         }
     }
 
@@ -397,8 +404,12 @@ impl<'a, 'w> Extraction<'a, 'w> {
         if !self.batch.is_empty() {
             self.wait_while_paused();
         }
+        let batch = Vec::from_iter(mem::take(&mut self.batch));
+        if self.is_cancelled() {
+            return;
+        }
+
         let prepare = self.prepare;
-        let batch: Vec<_> = mem::take(&mut self.batch).into_iter().collect();
         let id = self.backbone.id;
         let input = |image: &[u8]| match id.is_jpeg() {
             true => Some(jpeg_input::encode(&prepare(image)?, id.frame().side())),
@@ -490,14 +501,15 @@ impl<'a> Extraction<'a, '_> {
     fn share(&mut self, team: &'a Team, offer_all: impl Fn(&mut Self)) {
         let Loaded { id, network, .. } = self.backbone;
 
-        let mut cache = FeatureCache::of_helpers(&self.env, id).ok();
+        let mut cache = FeatureCache::of_helpers(self.env, id).ok();
         cache.take_if(|cache| {
             !self.adopt_if_sound(cache, team, &offer_all) && cache.clear().is_err()
         });
         self.total = self.missing.len();
-        if self.missing.is_empty() {
+        if self.missing.is_empty() || self.is_cancelled() {
             return;
         }
+
         // In the extraction's pool, the next photos would wait for the audits.
         let pool = Pool::new(self.pool.count());
         let (extractor, backbone) = (network.clone(), id.clone());
@@ -506,7 +518,7 @@ impl<'a> Extraction<'a, '_> {
         let cache = cache.map(|cache| Box::new(cache) as Box<dyn HelperCache>);
         let round = Round::for_features(id);
         self.shared = Some(SharedWork::new(
-            &self.env,
+            self.env,
             team,
             &round,
             cache,
@@ -516,14 +528,23 @@ impl<'a> Extraction<'a, '_> {
         offer_all(self);
         self.flush();
         self.drain();
-        let Some(mut shared) = self.shared.take() else { return };
-        shared.finish().for_each(|(key, features)| self.put(&key, &features));
+
+        // A cancelled round is never finished, because that would compute all of its open pieces.
+        if let Some(mut shared) = self.shared.take()
+            && !self.is_cancelled()
+        {
+            for (key, features) in shared.finish() {
+                self.put(&key, &features);
+            }
+        }
     }
 
     /// Completes the photos that have been handed out.
     fn drain(&mut self) {
         let _working = Working::new();
-        while let Some(shared) = &mut self.shared {
+        while !self.is_cancelled()
+            && let Some(shared) = &mut self.shared
+        {
             let has_more = shared.drain_piece();
             shared.take_own().iter().for_each(|(key, features)| self.put_and_cache(key, features));
             self.report();
