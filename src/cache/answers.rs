@@ -41,6 +41,13 @@ fn key_of(sample: &FileHash) -> u128 {
     u128::from_le_bytes(sample.first_chunk().copied().unwrap_or_default())
 }
 
+fn fidelity_key(fidelity: Fidelity) -> &'static str {
+    match fidelity {
+        Fidelity::Fast => "Fast",
+        Fidelity::Precise => "Precise",
+    }
+}
+
 impl AnswerJournal {
     /// `model` is the hash of its whole file.
     pub(crate) fn open(
@@ -51,7 +58,7 @@ impl AnswerJournal {
     ) -> io::Result<Self> {
         // Another version may correct an answer.
         let version = env!("CARGO_PKG_VERSION");
-        let key = format!("{version} {model} {fidelity:?} {}", Rounding::measured());
+        let key = format!("{version} {model} {} {}", fidelity_key(fidelity), Rounding::measured());
         let folder = JournalFolder::new(env, PREFIX, key.as_bytes())?;
         folder.claim(env)?;
         let this = Self {
@@ -120,5 +127,15 @@ impl AnswerJournal {
         journal.forget_keys();
         let Some(folder) = &self.folder else { return Ok(()) };
         files.iter().try_for_each(|name| open_private_file(&folder.file(name))?.set_len(0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fidelities_keep_their_keys() {
+        assert_eq!([Fidelity::Fast, Fidelity::Precise].map(fidelity_key), ["Fast", "Precise"]);
     }
 }

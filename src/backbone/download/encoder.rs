@@ -3,6 +3,7 @@
 //! Rule: all that can be checked of the network without its weights is checked before the user is asked.
 
 use std::{
+    fmt::Display,
     fs::File,
     io::{self, Read as _},
     ops::Range,
@@ -145,7 +146,8 @@ impl<'a> EncoderDownload<'a> {
         watch: &mut OnProgress<'_>,
     ) -> Result<(), HubError> {
         let range = self.range();
-        let key = blake3::hash(format!("{} {:?} {range:?}", self.origin, self.sha256).as_bytes());
+        let key =
+            blake3::hash(partial_key(&self.origin, self.sha256.as_deref(), &range).as_bytes());
         let target = model_path(env, &key.to_hex()).map_err(ImportError::Cache)?;
         let mut partial = PartialFile::claim(hub, &target, watch)?;
 
@@ -185,6 +187,16 @@ impl<'a> EncoderDownload<'a> {
             (None, None) => Some(convert()),
         })
     }
+}
+
+/// The text whose hash names a partial file. It must not change, or interrupted downloads start again.
+pub(super) fn partial_key(
+    origin: impl Display,
+    sha256: Option<&str>,
+    range: &Range<u64>,
+) -> String {
+    let sha256 = sha256.map_or("None".to_owned(), |digits| format!("Some(\"{digits}\")"));
+    format!("{origin} {sha256} {}..{}", range.start, range.end)
 }
 
 fn is_expected(file: &QuantizedFile, expected: Option<&BackboneId>) -> bool {

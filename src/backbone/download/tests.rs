@@ -11,6 +11,7 @@ use std::{
 use ffp2p_proto::{BlobRef, Hash};
 
 use super::{
+    encoder::partial_key,
     environment::Environment,
     failure::Progress,
     transfer::{MAX_REQUESTS, MAX_RETRIES, PartialFile, path_for},
@@ -336,6 +337,12 @@ fn a_cancelled_download_keeps_its_bytes_and_is_not_retried() {
         assert_eq!(fs::read(path_for(&machine.target)).unwrap(), content()[..400]);
         assert_eq!(requests.try_iter().count(), 1);
     }
+}
+
+#[test]
+fn partial_files_keep_their_keys() {
+    assert_eq!(partial_key("a/b", Some("0f"), &(8..20)), r#"a/b Some("0f") 8..20"#);
+    assert_eq!(partial_key("a/b", None, &(0..20)), "a/b None 0..20");
 }
 
 #[test]

@@ -53,6 +53,14 @@ impl Config {
         Ok(Self::Image(config))
     }
 
+    /// The text that stands for this configuration in the cache's keys. It must not change.
+    pub(super) fn key(&self) -> String {
+        match self {
+            Self::Image(image) => image.key(),
+            Self::Text(text) => text.key(),
+        }
+    }
+
     pub(crate) fn title(&self) -> &'static str {
         match self {
             Self::Image(image) => image.encoder.family.title(),
@@ -82,6 +90,23 @@ impl Config {
 }
 
 impl ImageConfig {
+    fn key(&self) -> String {
+        let Encoder { width, depth, heads, mlp_width, epsilon, patch, grid, side, .. } =
+            self.encoder;
+        let Encoder { family, means, deviations, has_pooling_head, .. } = self.encoder;
+        let family = match family {
+            Family::Dinov2 => "Dinov2",
+            Family::Vit => "Vit",
+            Family::Siglip => "Siglip",
+        };
+        format!(
+            "Image(ImageConfig {{ encoder: Encoder {{ family: {family}, width: {width}, depth: {depth}, heads: {heads}, \
+             mlp_width: {mlp_width}, epsilon: {epsilon:?}, patch: {patch}, grid: {grid}, side: {side}, means: {means:?}, \
+             deviations: {deviations:?}, has_pooling_head: {has_pooling_head} }}, has_qkv_bias: {} }})",
+            self.has_qkv_bias
+        )
+    }
+
     fn from_json(file: &Value) -> Result<Self, ImportError> {
         let (family, config) = match file["model_type"].as_str() {
             Some("dinov2") => (Family::Dinov2, file),
@@ -215,6 +240,36 @@ pub(crate) struct TextConfig {
 }
 
 impl TextConfig {
+    fn key(&self) -> String {
+        let TextDescription {
+            family,
+            width,
+            depth,
+            heads,
+            mlp_width,
+            epsilon,
+            vocabulary,
+            positions,
+            first_position,
+            token_types,
+            start_token,
+            end_token,
+        } = self.description;
+        let family = match family {
+            TextFamily::Bert => "Bert",
+            TextFamily::Distilbert => "Distilbert",
+            TextFamily::Roberta => "Roberta",
+            TextFamily::XlmRoberta => "XlmRoberta",
+        };
+        format!(
+            "Text(TextConfig {{ description: TextDescription {{ family: {family}, width: {width}, depth: {depth}, \
+             heads: {heads}, mlp_width: {mlp_width}, epsilon: {epsilon:?}, vocabulary: {vocabulary}, \
+             positions: {positions}, first_position: {first_position}, token_types: {token_types}, \
+             start_token: {start_token}, end_token: {end_token} }}, tokenizer: {:?} }})",
+            self.tokenizer
+        )
+    }
+
     pub(super) fn from_json(
         family: TextFamily,
         config: &Value,
@@ -270,6 +325,33 @@ mod tests {
         };
         let Config::Image(image) = Config::read::<ImportError>(file)? else { panic!("{config}") };
         Ok(image.encoder)
+    }
+
+    #[test]
+    fn the_keys_are_those_of_released_versions() {
+        let encoder = json!({
+            "family": "vit", "width": 8, "depth": 1, "heads": 2, "mlp_width": 32, "epsilon": 1e-6, "patch": 16, "grid": 14,
+            "side": 224, "means": [0.5, 0.25, 0], "deviations": [1, 2, 3], "has_pooling_head": false,
+        });
+        let encoder = Encoder::deserialize(encoder).unwrap();
+        assert_eq!(
+            Config::Image(ImageConfig { encoder, has_qkv_bias: true }).key(),
+            "Image(ImageConfig { encoder: Encoder { family: Vit, width: 8, depth: 1, heads: 2, mlp_width: 32, \
+             epsilon: 1e-6, patch: 16, grid: 14, side: 224, means: [0.5, 0.25, 0.0], deviations: [1.0, 2.0, 3.0], \
+             has_pooling_head: false }, has_qkv_bias: true })"
+        );
+
+        let description = json!({
+            "family": "xlm-roberta", "width": 8, "depth": 1, "heads": 2, "mlp_width": 32, "epsilon": 1e-12, "vocabulary": 99,
+            "positions": 64, "first_position": 3, "token_types": 4, "start_token": 5, "end_token": 6,
+        });
+        let description = TextDescription::deserialize(description).unwrap();
+        assert_eq!(
+            Config::Text(TextConfig { description, tokenizer: "\"é\"\n".to_owned() }).key(),
+            "Text(TextConfig { description: TextDescription { family: XlmRoberta, width: 8, depth: 1, heads: 2, \
+             mlp_width: 32, epsilon: 1e-12, vocabulary: 99, positions: 64, first_position: 3, token_types: 4, \
+             start_token: 5, end_token: 6 }, tokenizer: \"\\\"é\\\"\\n\" })"
+        );
     }
 
     #[test]

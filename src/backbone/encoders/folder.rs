@@ -45,21 +45,24 @@ impl ModelFolder {
         QuantizedFile::convert(&self.config, &self.index, &self.weights, 0)
     }
 
-    /// Puts it into the cache, unless the same content has been imported before.
+    /// Puts the encoder of a folder into the cache, unless the same content has been imported before.
     pub(crate) fn import(env: &Env, folder: &Path) -> Result<BackboneId, ImportError> {
         let path = std::path::absolute(folder.join(WEIGHTS))?;
         let state = file_state(&path);
         let mut opened = Self::open(folder)?;
         let is_intact = |blob| is_known_intact(env, blob) || kept_model(env, blob).is_some();
         let cached = |key: &str| pinned(env, key).filter(|id| is_intact(blob_of(id)));
+        let config = opened.config.key();
+
         // A job asks several times, and hashing a large network takes seconds.
-        let state = state.map(|state| format!("{:?} {path:?} {state:?}", opened.config));
+        let state = state.map(|state| format!("{config} {path:?} {state:?}"));
         if let Some(id) = state.as_deref().and_then(cached) {
             return Ok(id);
         }
+
         opened.weights.rewind()?;
         let hash = blake3::Hasher::new().update_reader(&opened.weights)?.finalize();
-        let content = format!("{:?} {hash}", opened.config);
+        let content = format!("{config} {hash}");
         let id = match cached(&content) {
             Some(id) => id,
             None => opened
@@ -68,7 +71,9 @@ impl ModelFolder {
                 .and_then(|id| pin(env, &content, &id).map(|()| id))?,
         };
         // This only saves time, and the cache may be read-only.
-        drop(state.map(|state| pin(env, &state, &id)));
+        if let Some(state) = state {
+            drop(pin(env, &state, &id));
+        }
         Ok(id)
     }
 }

@@ -302,7 +302,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
         match OwnCache::open(env, backbone.id) {
             Ok(mut cache) => {
                 // Pairs that share one network are different jobs.
-                let salt = blake3::hash(format!("{:?}", backbone.id).as_bytes());
+                let salt = blake3::hash(backbone.id.key().as_bytes());
                 let job = blake3::keyed_hash(salt.as_bytes(), keys.as_flattened());
                 work.take_cached(&mut cache, &job)?;
                 // The set itself comes first.
