@@ -44,7 +44,7 @@ impl HubFile {
         files.iter().map(describe).collect::<Vec<_>>().join(" and ")
     }
 
-    /// Its address on the hub or on a mirror.
+    /// The file's address on the hub or on a mirror.
     pub(super) fn address(&self, endpoint: &str, revision: &str) -> String {
         address(endpoint, self.repository, revision, self.name)
     }

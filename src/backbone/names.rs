@@ -42,7 +42,7 @@ pub(crate) fn resolve(
     Ok(networks.into_iter().reduce(BackboneId::beside))
 }
 
-/// The same for a table.
+/// The text encoder that `--features` names for a table.
 pub(crate) fn resolve_for_text(
     env: &Env,
     features: &Features,

@@ -39,7 +39,7 @@ const NAME_ITS_FOLDER: &str =
 pub struct Backbone {
     id: BackboneId,
     networks: Vec<Arc<FrozenNetwork>>,
-    /// The same weights, for [`Backbone::network`].
+    /// A copy of the ResNet-18 among the networks, for [`Backbone::network`].
     resnet: Option<ResNet>,
 }
 
@@ -107,7 +107,7 @@ impl Backbone {
         &self.networks
     }
 
-    /// As [`Backbone::features`], on all threads of a pool.
+    /// The features of decoded photos, computed on all threads of a pool.
     pub(crate) fn features_on(&self, pool: &Pool, id: &BackboneId, photos: &[&[u8]]) -> Vec<u8> {
         in_parts(pool, photos, |part| self.features(id, part))
     }
@@ -323,7 +323,7 @@ pub(crate) fn cached_file(env: &Env, id: &BackboneId) -> Option<Bytes> {
     models::kept_model(env, blob_of(id)).or_else(copied)
 }
 
-/// That file, or else its compact form.
+/// The file of one network or else its compact form, if the cache has either.
 fn loadable_file(env: &Env, id: &BackboneId) -> Option<Bytes> {
     cached_file(env, id).or_else(|| models::kept_model(env, compact_blob(id)?))
 }
@@ -334,7 +334,7 @@ fn is_loadable(env: &Env, id: &BackboneId) -> bool {
         || loadable_file(env, id).is_some()
 }
 
-/// As [`loadable_file`], with advice if it is missing. A model also finds it in the cache of its job.
+/// The file of one network in either form, or advice if it is missing. A model also finds it in the cache of its job.
 pub(crate) fn weights_file(env: &Env, id: &BackboneId) -> Result<Bytes, FeaturesError> {
     let by_hash = |blob: BlobRef| models::kept_by_job(env, &blob.hash.to_string(), blob);
     loadable_file(env, id)

@@ -31,7 +31,7 @@ pub(super) const SEEN: &str = "seen";
 pub(super) const MANIFEST: &str = "manifest.json";
 /// The concatenated pieces of a complete set.
 pub(super) const CONTENT: &str = "content";
-/// The same file during a download.
+/// The pieces of a set during a download.
 pub(crate) const PARTIAL: &str = "content.part";
 /// How the name of the list of a set's image files begins.
 pub(super) const FILE_LIST: &str = "files-";
@@ -42,7 +42,7 @@ pub(super) const FEATURE_INDEX: &str = PREVIEW_JOURNAL[0];
 /// The index and the records of each journal of a folder of images.
 pub(super) const PREVIEW_JOURNAL: [&str; 2] = ["index", CONTENT];
 pub(super) const PHOTO_JOURNAL: [&str; 2] = ["photos.index", "photos"];
-/// The same for a model's answers.
+/// The index and the records of each journal of a model's answers.
 pub(super) const ANSWER_JOURNAL: [&str; 2] = PREVIEW_JOURNAL;
 pub(super) const HELPER_JOURNAL: [&str; 2] = ["helpers.index", "helpers"];
 pub(super) const JOURNALS: &[&str] =

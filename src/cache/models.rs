@@ -1,6 +1,9 @@
-//! The model files in the user's cache: initial models and backbones.
+//! The model files in the user's cache: initial models, backbones and quick models.
 //!
 //! Rule: a model file is used only if it has the hash that was asked for.
+//!
+//! Rule: a quick model that no spec names by its hash is found by the id of its tuning. The disk has only those that this
+//! machine has computed, so `train` never uses a peer's.
 
 use std::{
     io,
@@ -52,7 +55,7 @@ pub(crate) fn write_file(env: &Env, name: &str, file: &[u8]) -> io::Result<()> {
     let path = model_path(env, name)?;
     path.parent().map_or(Ok(()), create_private_folder)?;
     replace_private(&path, file)?;
-    owned_files::write(&path)
+    owned_files::write_receipt(&path)
 }
 
 /// Deletes a cached model file and its receipt, if ffp2p wrote it.
@@ -119,10 +122,7 @@ fn modified_at(path: &Path) -> Option<SystemTime> {
     path.metadata().ok()?.modified().ok()
 }
 
-// FOLDED: Quick models that no spec names by their hash. They are found by the id of their tuning.
-// FOLDED: Rule: the disk has only those that this machine has computed, so `train` never uses a peer's.
-
-/// No file has this hash, so none that a peer names can take its place.
+/// The name of a run's quick model. No file has this hash, so none that a peer names can take its place.
 pub(crate) fn name(run: Hash) -> Hash {
     Hash(blake3::derive_key("ffp2p quick model", &run.0))
 }
@@ -138,12 +138,12 @@ pub(crate) fn keep_for_process(env: &Env, run: Hash, file: Bytes) {
     keep_in_memory(env, name(run), file);
 }
 
-/// The one that this process has computed or checked.
+/// The quick model that this process has computed or checked.
 pub(crate) fn of_process(env: &Env, run: Hash) -> Option<Bytes> {
     in_memory(env, name(run))
 }
 
-/// The one on disk, which the caller has to check.
+/// The quick model on disk, which the caller has to check.
 pub(crate) fn computed(env: &Env, run: Hash) -> Option<Bytes> {
     read(&model_path(env, &name(run).to_string()).ok()?)
 }

@@ -2,6 +2,8 @@
 //!
 //! Rule: a file is ours only if the layout of its folder says so. A file of unknown origin stays,
 //! with the folders around it. No link is followed or deleted.
+//!
+//! Rule: a file that ffp2p writes into the folder of a run or of the cache needs its name here, or it is never deleted.
 
 use std::{
     fs, io,
@@ -47,7 +49,7 @@ impl OwnedFiles {
         files
     }
 
-    /// The same for one entry of a folder with this layout.
+    /// The files of ffp2p in one entry of a folder with this layout.
     pub(crate) fn at(path: &Path, layout: Layout) -> Self {
         let mut files = Self::default();
         let file_type = path.symlink_metadata().map(|found| found.file_type());
@@ -127,9 +129,6 @@ impl OwnedFiles {
         self.own.iter().chain(&self.folders).any(|own| own == path)
     }
 }
-
-// FOLDED: The names that ffp2p writes into the folders of runs and of the cache.
-// FOLDED: Rule: a file that ffp2p writes there needs its name here, or it is never deleted.
 
 /// Digits of a hash.
 const HASH: usize = 64;
@@ -228,16 +227,14 @@ pub(crate) fn data_set(name: &str, _: &Path) -> Option<Kind> {
     is_ours.then_some(Kind::File)
 }
 
-// FOLDED: Where users put files too, a name proves nothing, so each file that ffp2p writes gets a receipt beside it.
-
 /// The extension of a receipt.
 const RECEIPT: &str = "receipt";
 
 /// The first words of a receipt.
 const WRITTEN: &str = "ffp2p wrote";
 
-/// Records that ffp2p wrote this file.
-pub(super) fn write(path: &Path) -> io::Result<()> {
+/// Records that ffp2p wrote this file. Where users put files too, a name proves nothing.
+pub(super) fn write_receipt(path: &Path) -> io::Result<()> {
     replace_private(&receipt_of(path), stamp(path)?.as_bytes())
 }
 

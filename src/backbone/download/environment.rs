@@ -1,4 +1,6 @@
-//! The hub's environment variables, read as its Python client `huggingface_hub` reads them.
+//! The hub's environment variables, read as its Python client `huggingface_hub` reads them, and the choice of a proxy.
+//!
+//! Rule: a proxy that cannot be used is an error, never a reason to connect directly.
 
 use std::{
     collections::BTreeMap,
@@ -160,10 +162,6 @@ impl Environment {
     }
 }
 
-// FOLDED: Chooses the proxy for an address, as curl and Python do.
-// FOLDED: `ureq`'s own choice prefers `ALL_PROXY` to `HTTPS_PROXY`, and knows few forms of `NO_PROXY`.
-// FOLDED: Rule: a proxy that cannot be used is an error, never a reason to connect directly.
-
 /// The proxy in Windows' settings.
 struct SystemProxy {
     /// `host:port`, or one for each scheme, as in `http=a:80;https=b:80;socks=c:1080`.
@@ -172,7 +170,9 @@ struct SystemProxy {
     exceptions: String,
 }
 
-pub(super) fn for_url(
+/// Chooses the proxy for an address, as curl and Python do. `ureq`'s own choice prefers `ALL_PROXY` to `HTTPS_PROXY`,
+/// and knows few forms of `NO_PROXY`.
+pub(super) fn proxy_for(
     environment: &Environment,
     url: &Url,
 ) -> Result<Option<Proxy>, DownloadError> {
@@ -401,7 +401,7 @@ mod tests {
     #[test]
     fn a_wrong_proxy_is_named_without_its_password() {
         let environment = Environment::of(&[("HTTPS_PROXY", "ftp://me:secret@proxy.test")]);
-        let error = for_url(&environment, &url("https://hub.test")).unwrap_err().to_string();
+        let error = proxy_for(&environment, &url("https://hub.test")).unwrap_err().to_string();
         assert!(
             error.to_uppercase().contains("HTTPS_PROXY") && !error.contains("secret"),
             "{error}"

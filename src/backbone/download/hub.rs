@@ -23,7 +23,7 @@ use crate::{
     spec::{HubName, origin_of},
 };
 
-/// The megabytes that are downloaded of the documented encoders. Those of others are known only to the hub.
+/// The megabytes that are downloaded of the documented encoders. Only the hub knows the size of others.
 const MEGABYTES: [(&str, u64); 6] = [
     ("google/siglip-base-patch16-224", 372),
     ("google/vit-base-patch16-224", 346),
@@ -65,7 +65,7 @@ impl Hub {
         Some(self.environment.cache()?.join(format!("models--{}", repository.replace('/', "--"))))
     }
 
-    /// Where they keep this revision, and the name with its commit.
+    /// Where the hub's clients keep this revision, and the name with its commit.
     pub(super) fn client_snapshot(&self, name: &HubName) -> Option<(PathBuf, HubName)> {
         let folder = self.client_folder(name.repository())?;
         let commit = std::fs::read_to_string(folder.join("refs").join(name.revision()));
@@ -82,7 +82,7 @@ impl Hub {
         (!is_here).then(|| Download { name: name.repository().to_owned(), bytes })
     }
 
-    /// The same for the networks of a backbone that the cache lacks.
+    /// The downloads of the networks of a backbone that the cache lacks.
     pub(crate) fn downloads_for(&self, id: &BackboneId) -> Vec<Download> {
         let download = |network: &BackboneId| {
             let name = match (origin_of(network), HubFile::of(network)) {

@@ -25,7 +25,7 @@ const MAX_RETRIES: u32 = 2;
 
 pub(super) struct Reply {
     pub(super) bytes: Vec<u8>,
-    /// Of the whole file, if the server states them.
+    /// The length and the hash of the whole file, if the server states them.
     pub(super) size: Option<u64>,
     pub(super) sha256: Option<String>,
 }
@@ -61,7 +61,7 @@ impl<'a> Repository<'a> {
         FALLBACK_REVISION.clone_into(&mut self.asked_revision);
     }
 
-    /// Its name, with the commit if that is known.
+    /// The repository's name, with the commit if that is known.
     pub(super) fn origin(&self) -> &HubName {
         self.commit.as_ref().unwrap_or(&self.name)
     }
@@ -125,7 +125,7 @@ impl<'a> Repository<'a> {
         Ok(Reply { bytes, size: answer.size, sha256: answer.sha256 })
     }
 
-    /// As [`Self::read`], and `None` also if a mirror does not allow such a request.
+    /// `None` if there is no such file, or if a mirror does not allow such a request.
     pub(super) fn read_optional(
         &mut self,
         file: &str,
@@ -137,7 +137,7 @@ impl<'a> Repository<'a> {
         }
     }
 
-    /// What its model card says of the licence. An unreadable card is no reason to do without the network.
+    /// What the model card says of the licence. An unreadable card is no reason to do without the network.
     pub(super) fn licence(&mut self) -> Result<String, DownloadError> {
         match self.read("README.md", &Part::From(0)) {
             Ok(card) => {

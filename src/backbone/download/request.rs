@@ -35,7 +35,7 @@ pub(super) struct Answer {
     pub(super) start: u64,
     /// The length of the whole file, if the server states it.
     pub(super) size: Option<u64>,
-    /// Likewise, the commit that has the file, and its SHA-256 hash.
+    /// The commit that has the file, and the file's SHA-256 hash, if the server states them.
     pub(super) commit: Option<String>,
     pub(super) sha256: Option<String>,
     pub(super) body: Box<dyn Read>,
@@ -85,7 +85,7 @@ fn send(
     token: Option<&str>,
     part: &Part,
 ) -> Result<Response<Body>, DownloadError> {
-    let proxy = environment::for_url(environment, url)?;
+    let proxy = environment::proxy_for(environment, url)?;
     let timeout = Some(environment.timeout());
     let through =
         proxy.as_ref().map(|proxy| format!(" (through {}:{})", proxy.host(), proxy.port()));

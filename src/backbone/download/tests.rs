@@ -40,7 +40,7 @@ fn file() -> HubFile {
 enum Reply {
     /// Sends the requested range, and hangs up after this many bytes.
     Range(usize),
-    /// The same, but falls silent instead.
+    /// Sends the requested range, and falls silent after this many bytes.
     Stall(usize),
     /// Sends the file from its start, and hangs up after this many bytes.
     Whole(usize),

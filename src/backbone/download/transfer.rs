@@ -1,4 +1,6 @@
 //! Repeats requests until the partial file is complete, or until trying again is pointless.
+//!
+//! Rule: one process at a time writes a partial file, and holds its lock.
 
 use std::{
     fs::{self, File, TryLockError},
@@ -187,14 +189,12 @@ impl<'a> Transfer<'a> {
     }
 }
 
-// FOLDED: The bytes of a download so far, which outlive the process.
-// FOLDED: Rule: one process at a time writes the file, and holds its lock.
-
 const POLL: Duration = Duration::from_millis(200);
 
 /// After a minute without a new byte, the other process may be suspended, and this one downloads for itself.
 const MAX_IDLE_POLLS: u32 = 300;
 
+/// The bytes of a download so far, which outlive the process.
 pub(super) struct PartialFile {
     file: File,
     /// `None` for a temporary file.

@@ -1,4 +1,4 @@
-//! Reads the description of an encoder from `config.json` and from its image processor's settings.
+//! Reads the description of an encoder from `config.json`, and from its image processor's settings or its tokenizer.
 
 use serde::{Deserialize as _, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -185,13 +185,11 @@ fn side(config: &Value, name: &str, default: u16) -> Result<u16, ImportError> {
     side.and_then(|side| side.try_into().ok()).ok_or_else(|| unsupported(config, name))
 }
 
-// FOLDED: Reads and checks single fields of `config.json`, for every kind of encoder.
-
 /// The approximations by tanh are within 0.0005 of GELU, far below the error of quantization.
 const GELUS: [&str; 5] = ["gelu", "gelu_python", "gelu_pytorch_tanh", "gelu_new", "gelu_fast"];
 
 /// Refuses the options that change the mathematics.
-pub(super) fn check_options(config: &Value) -> Result<(), ImportError> {
+fn check_options(config: &Value) -> Result<(), ImportError> {
     if !config["auto_map"].is_null() {
         return Err(ImportError::Unsupported(
             "its auto_map asks for remote code, which ffp2p never runs".to_owned(),
@@ -214,22 +212,16 @@ pub(super) fn check_options(config: &Value) -> Result<(), ImportError> {
     wrong.map_or(Ok(()), |(name, _)| Err(unsupported(config, name)))
 }
 
-pub(super) fn unsupported(config: &Value, name: &str) -> ImportError {
+fn unsupported(config: &Value, name: &str) -> ImportError {
     ImportError::Unsupported(format!("its {name} is {}", excerpt(&config[name])))
 }
 
-pub(super) fn field<T: DeserializeOwned>(
-    config: &Value,
-    name: &str,
-    default: T,
-) -> Result<T, ImportError> {
+fn field<T: DeserializeOwned>(config: &Value, name: &str, default: T) -> Result<T, ImportError> {
     if config[name].is_null() {
         return Ok(default);
     }
     T::deserialize(&config[name]).map_err(|_| unsupported(config, name))
 }
-
-// FOLDED: Reads the description of a text encoder from `config.json` and `tokenizer.json`.
 
 /// A description within the bounds, and a tokenizer that fits it.
 #[derive(Clone, Debug)]
@@ -270,7 +262,7 @@ impl TextConfig {
         )
     }
 
-    pub(super) fn from_json(
+    fn from_json(
         family: TextFamily,
         config: &Value,
         tokenizer: &[u8],

@@ -120,8 +120,6 @@ pub(crate) fn description_in(file: &[u8]) -> Option<Description> {
     }
 }
 
-// FOLDED: Writes the compact form of a network as safetensors.
-
 struct Encoded {
     name: String,
     shape: Vec<usize>,
@@ -129,6 +127,7 @@ struct Encoded {
     bytes: Vec<u8>,
 }
 
+/// Writes the compact form of a network as safetensors.
 #[derive(Default)]
 pub(crate) struct TensorWriter(Vec<Encoded>);
 

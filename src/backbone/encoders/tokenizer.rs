@@ -80,7 +80,7 @@ fn guarded<T>(call: impl FnOnce() -> tokenizers::Result<T>) -> Result<T, ImportE
     result.map_err(|error| ImportError::damaged(TOKENIZER, error))
 }
 
-/// It neither pads nor truncates, whatever its file says.
+/// A tokenizer that neither pads nor truncates, whatever its file says.
 #[derive(Debug)]
 pub(crate) struct Tokenizer(tokenizers::Tokenizer);
 
@@ -105,7 +105,7 @@ impl Tokenizer {
         self.0.get_vocab_size(false)
     }
 
-    /// Those that begin and end a text.
+    /// The tokens that begin and end a text.
     pub(super) fn special_tokens(&self) -> Result<[u32; 2], ImportError> {
         let wrong = |_| {
             ImportError::Unsupported("its tokenizer does not add one token at each end".to_owned())
@@ -119,7 +119,7 @@ impl Tokenizer {
     }
 }
 
-/// The same file with the padding and the truncation that an exported graph expects.
+/// A tokenizer's file with the padding and the truncation that an exported graph expects.
 pub(crate) fn for_export(
     file: &[u8],
     description: &TextDescription,

@@ -1,4 +1,4 @@
-//! What the cache, the team and its audits need of a network, whether it reads photos or texts.
+//! What the cache, the team and its audits need of a network, whether it reads photos or texts, and how fast it runs.
 
 use std::{
     sync::Arc,
@@ -183,8 +183,6 @@ impl PieceFormat {
     }
 }
 
-// FOLDED: Measures how fast a machine computes features.
-
 /// Long enough to include CPU throttling and the load of other programs.
 const TIMED: Duration = Duration::from_millis(400);
 
@@ -212,7 +210,7 @@ impl Backbone {
         self.time_features(pool, id, Duration::ZERO)
     }
 
-    /// The same from more rounds, for `--time`.
+    /// Seconds for the features of each of many photos, from several rounds, for `--time`.
     pub(crate) fn steady_seconds_per_photo(&self, pool: &Pool, id: &BackboneId) -> f64 {
         self.time_features(pool, id, TIMED)
     }

@@ -16,7 +16,8 @@ use std::{collections::BTreeMap, mem};
 use self::{
     extractor::Extractor,
     own_cache::OwnCache,
-    shared::{SharedWork, keyed_rows},
+    round::Round,
+    shared::{HelperCache, SharedWork, keyed_rows},
     team::Team,
 };
 use super::{error::FeaturesError, loaded_networks::feature_threads, weights::Backbone};
@@ -34,11 +35,10 @@ use crate::{
     spec::feature_bytes,
     system::{activity::Working, control::CONTROL_POLL, pool::Pool},
 };
-use round::Round;
-use shared::HelperCache;
 
 /// The memory that keeping track of a photo takes.
 const PHOTO_BYTES: u64 = 330;
+
 /// Replaces each image of a set with its features. `source` is where the set was read; without it, or for sets that
 /// are not image files, the set's own pixels are enlarged. `watch` receives the images done, and their total.
 ///
@@ -56,7 +56,7 @@ pub fn extract(
     })
 }
 
-/// As [`extract`], with a choice of when photos get their Exif orientation, and of a team that helps.
+/// Replaces each image of a set with its features. `turn` says when photos get their Exif orientation.
 pub(crate) fn extract_with(
     env: &Env,
     images: Data,
@@ -121,7 +121,7 @@ pub(super) fn of_image_files(
     Ok(files.iter().enumerate().map(row).collect())
 }
 
-/// The cache key of a file's features. Those of [`Turn::Last`] are the keys of version 0.2.0.
+/// The cache key of a file's features. With [`Turn::Last`] it is the key of version 0.2.0.
 /// Unusual tones change only its second half, so that the first finds all keys of a file.
 fn file_key(file: &FileHash, tones: Tones, turn: Turn) -> FileHash {
     let suffix: &[u8] = if turn == Turn::Last { b"" } else { b"upright" };
@@ -450,11 +450,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
         self.flush();
         self.check().map(|()| self.features)
     }
-}
 
-// FOLDED: The order of an extraction with helpers: their cached features first, and then the rest.
-
-impl<'a> Extraction<'a, '_> {
     /// Takes what helpers computed earlier, perhaps without any audit, if it passes the audits of this run.
     fn adopt_if_sound(
         &mut self,
@@ -498,6 +494,7 @@ impl<'a> Extraction<'a, '_> {
         is_sound
     }
 
+    /// Works with a team: first takes what helpers have cached, and then deals out the rest.
     fn share(&mut self, team: &'a Team, offer_all: impl Fn(&mut Self)) {
         let Loaded { id, network, .. } = self.backbone;
 

@@ -16,7 +16,7 @@ use crate::{
 pub(super) struct OwnCache {
     /// In the order of their features. There is at least one.
     networks: Vec<FeatureCache>,
-    /// It is only read.
+    /// The joint cache that earlier versions kept for a pair. It is only read.
     earlier: Option<FeatureCache>,
 }
 
@@ -28,7 +28,7 @@ impl OwnCache {
         })
     }
 
-    /// As [`FeatureCache::look_up`]. A key may come twice.
+    /// Prepares [`Self::get`] for these keys, and returns those that seem to have a record. A key may come twice.
     pub(super) fn look_up<T>(&mut self, wanted: &BTreeMap<FileHash, T>) -> Vec<FileHash> {
         let found = self.networks.iter_mut().map(|cache| cache.look_up(wanted));
         let mut found = found.min_by_key(Vec::len).unwrap_or_default();
@@ -87,7 +87,7 @@ impl OwnCache {
         self.networks.iter().map(FeatureCache::records).collect()
     }
 
-    /// As [`FeatureCache::claim`]. `watch` gets the photos that have been added since [`Self::records`] gave `before`.
+    /// Waits while another process works on the same keys. `watch` gets the photos that have been added since [`Self::records`] gave `before`.
     pub(super) fn claim(
         &self,
         keys: &blake3::Hash,

@@ -64,12 +64,12 @@ struct State {
     speeds: BTreeMap<NodeId, HelperSpeed>,
     /// When a helper last fetched a part of that backbone.
     last_download: Option<Instant>,
-    /// The latest one.
+    /// The latest round.
     round: Option<Round>,
     leases: PieceLeases,
     pieces: BTreeMap<Hash, Piece>,
     deliveries: Vec<Delivery>,
-    /// Of the rounds that are over.
+    /// The tally of the rounds that are over.
     tally: Tally,
     /// Whether a round has used what helpers computed for an earlier run.
     has_adopted: bool,
@@ -148,7 +148,7 @@ impl Team {
         Some(self.0.lock().pieces.get(piece)?.inputs.clone())
     }
 
-    /// The number of its photos or texts.
+    /// The number of photos or texts in a piece.
     pub(crate) fn count_in(&self, piece: &Hash) -> Option<usize> {
         Some(self.0.lock().pieces.get(piece)?.keys.len())
     }
@@ -272,7 +272,7 @@ impl Team {
         state.pieces.remove(&piece).is_some()
     }
 
-    /// Those of so many cached results that are audited.
+    /// Draws which of so many cached results are audited.
     pub(super) fn draw_audits(&self, photos: usize) -> Vec<usize> {
         self.0.lock().leases.draw_audits(Hash::of(b"cached"), photos, true)
     }

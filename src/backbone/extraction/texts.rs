@@ -81,7 +81,7 @@ impl EncodedTable {
         Ok(Self { table, encoder: id.clone(), features })
     }
 
-    /// Those of a new model.
+    /// The input columns of a new model.
     pub(crate) fn fit_inputs(&self) -> Vec<Column> {
         self.table.fit_text_inputs(&self.features)
     }

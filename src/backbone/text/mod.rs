@@ -1,4 +1,4 @@
-//! Text encoders: loading one, and the way from a text to its features.
+//! Text encoders: choosing one for a table, loading it, and the way from a text to its features.
 
 pub(crate) mod record;
 
@@ -44,7 +44,7 @@ fn damaged(id: &BackboneId, reason: impl ToString) -> FeaturesError {
 }
 
 impl TextEncoder {
-    /// From memory, or else from the user's cache.
+    /// The encoder with this id, from memory or else from the user's cache.
     pub(crate) fn cached(env: &Env, id: &BackboneId) -> Result<Arc<Self>, FeaturesError> {
         env.loaded().text_encoder.latest_or_load(id.clone(), || {
             check_memory(env, id)?;
@@ -119,8 +119,6 @@ impl TextEncoder {
     }
 }
 
-// FOLDED: What some texts of a table say about the encoder that it needs, and about its time.
-
 /// Texts that are examined, and characters of each.
 const MAX_TEXTS: usize = 300;
 const MAX_LETTERS: usize = 300;
@@ -131,7 +129,7 @@ const TOLERATED: usize = 5;
 /// Most English texts have one of these, and few others do.
 const ENGLISH_WORDS: &str = "the and you your my it to for with this that what how why when where not can have has \
                              are be from please";
-/// The same for other languages in Latin letters. A list of English nouns has neither.
+/// Most texts of other languages in Latin letters have one of these. A list of English nouns has neither.
 const FOREIGN_WORDS: &str = "de la el los las un una que se le les et est il di che non da um der die das und ist \
                              nicht het een niet yang dan tidak";
 /// So many short texts together show their language.
@@ -141,7 +139,7 @@ const JOINED: usize = 8;
 const BYTES_PER_TOKEN: usize = 4;
 const MACS_PER_SECOND: f64 = 1e11;
 
-/// From all over the table, which may be sorted by language or by class.
+/// Texts from all over the table, which may be sorted by language or by class.
 fn shuffled(texts: &Texts) -> impl Iterator<Item = String> {
     let drawn = epoch_order(0, 0, texts.count() as u32);
     drawn.into_iter().filter_map(|number| texts.read(number as usize).ok())
@@ -156,7 +154,7 @@ pub(crate) fn default_text_encoder(texts: &Texts, settings: &SpecBuilder) -> Bac
     if is_english { english_encoder() } else { multilingual_encoder() }
 }
 
-/// On one core.
+/// The expected time for the features of all texts, on one core.
 pub(crate) fn encoding_seconds(texts: &Texts, encoder: &BackboneId) -> f64 {
     let Some(description) = text_description(encoder) else { return 0.0 };
     let tokens = |text: String| 2 + (text.len() / BYTES_PER_TOKEN).min(description.max_tokens());
