@@ -26,12 +26,15 @@ fn from_network(
     network: &FrozenNetwork,
     published_file: impl Fn() -> Option<Bytes>,
 ) -> Option<Vec<u8>> {
-    let published = match network.has_convolutions() {
-        true => tensors_in(network.pretrained(), &published_file()?).ok()?,
-        false => Vec::new(),
+    let published = if network.has_convolutions() {
+        tensors_in(network.pretrained(), &published_file()?).ok()?
+    } else {
+        Vec::new()
     };
     let mut writer = TensorWriter::default();
-    network.compact(&published).into_iter().for_each(|tensor| writer.push(tensor));
+    for tensor in network.compact(&published) {
+        writer.push(tensor);
+    }
     writer.finish(None)
 }
 

@@ -213,6 +213,7 @@ impl FeatureUpload {
             });
         };
         let computed = of_image_files(env, &files, &backbone, &mut visit, watch)?;
+
         let mut records = Vec::new();
         let mut tags = Vec::new();
         for ((file, photo), features) in listing.photos.iter().zip(computed) {
@@ -227,6 +228,7 @@ impl FeatureUpload {
             records.extend(&features);
             tags.push(tag_of(file));
         }
+
         let remarks = listing.remarks(&classes.names);
         listing.withheld.truncate(MAX_WITHHELD);
         let header =
@@ -284,9 +286,12 @@ impl FeatureUpload {
     #[cfg(test)]
     pub(crate) fn made_up(backbone: &BackboneId, classes: &[String], photos: &[(u8, u8)]) -> Self {
         let record = |&(number, label): &(u8, u8)| {
-            let value = |at: usize| match at % classes.len() == usize::from(label) {
-                true => 100 + number % 100,
-                false => number.wrapping_mul(at as u8) % 50,
+            let value = |at: usize| {
+                if at % classes.len() == usize::from(label) {
+                    100 + number % 100
+                } else {
+                    number.wrapping_mul(at as u8) % 50
+                }
             };
             let features = (0..feature_count(backbone)).map(value);
             [number, label, 0, 0, 0, 0, label, 0].into_iter().chain(features).collect::<Vec<_>>()

@@ -62,8 +62,10 @@ pub(crate) fn blob_of(id: &BackboneId) -> BlobRef {
 /// The quantized file that peers send; `None` unless these are the default weights of a network with integer products.
 pub(crate) fn compact_blob(id: &BackboneId) -> Option<BlobRef> {
     let pretrained = pretrained_of(id);
-    let is_default = pretrained.weights.first()?.hash == id.hash();
-    let compact = pretrained.compact.as_ref().filter(|_| is_default)?;
+    if pretrained.weights.first()?.hash != id.hash() {
+        return None;
+    }
+    let compact = pretrained.compact.as_ref()?;
     Some(BlobRef { hash: Hash::from_hex(compact.hash)?, size: compact.size })
 }
 

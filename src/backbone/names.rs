@@ -48,9 +48,8 @@ pub(crate) fn resolve_for_text(
     features: &Features,
 ) -> Result<BackboneId, FeaturesError> {
     let [path] = parts(features)[..] else { return Err(FeaturesError::NotImages) };
-    Some(resolve_one(env, path)?)
-        .filter(|id| text_description(id).is_some())
-        .ok_or(FeaturesError::NotImages)
+    let id = resolve_one(env, path)?;
+    if text_description(&id).is_some() { Ok(id) } else { Err(FeaturesError::NotImages) }
 }
 
 /// What stands on each side of a `+`.
@@ -60,13 +59,16 @@ fn parts(features: &Features) -> Vec<&Path> {
         Features::File(path) => path,
         Features::Named(name) => Path::new(name),
     };
-    let pair = path.to_str().and_then(|text| text.split_once('+')).filter(|_| !path.exists());
-    pair.map_or(vec![path], |(first, second)| vec![Path::new(first), Path::new(second)])
+    match path.to_str().and_then(|text| text.split_once('+')) {
+        Some((first, second)) if !path.exists() => vec![Path::new(first), Path::new(second)],
+        _ => vec![path],
+    }
 }
 
 /// A local path wins over a repository of the same name, as in `transformers`.
 fn hub_name(part: &Path) -> Option<HubName> {
-    HubName::from_typed(part.to_str()?).filter(|_| !part.exists())
+    let name = HubName::from_typed(part.to_str()?)?;
+    if part.exists() { None } else { Some(name) }
 }
 
 fn weights_of(env: &Env, name: &HubName) -> Option<BackboneId> {

@@ -32,10 +32,10 @@ pub(crate) fn is_features(name: &str) -> bool {
 /// The backbone of the features in `folder`.
 pub(crate) fn pinned_backbone(folder: &Path) -> Option<BackboneId> {
     let id: BackboneId = serde_json::from_slice(&read_bounded(&folder.join(BACKBONE))?).ok()?;
-    Some(id).filter(|id| is_usable(id) && id.side().is_some())
+    (is_usable(&id) && id.side().is_some()).then_some(id)
 }
 
-/// Fixes that backbone, or leaves it open again.
+/// Fixes the backbone of the features in `folder`, or leaves it open again.
 pub(crate) fn pin_backbone(folder: &Path, id: Option<&BackboneId>) -> io::Result<()> {
     let path = folder.join(BACKBONE);
     match id {
@@ -65,7 +65,7 @@ struct Example {
     is_features: bool,
 }
 
-/// The listing of such a folder.
+/// The listing of a folder in which some photos are only features.
 #[derive(Debug)]
 pub(crate) struct Pooled {
     folder: PathBuf,
@@ -136,6 +136,7 @@ impl Pooled {
                 rows.push(row(example, file, bytes));
             }
         }
+
         let remote = rows.len();
         let mut visit = |offer: &mut dyn FnMut(&[u8]) -> bool| {
             for bytes in photos.iter().filter_map(|photo| read_bounded(&photo.path)) {
@@ -158,12 +159,17 @@ impl Pooled {
         rows.extend(
             own.filter_map(|((example, file), features)| Some(row(example, file, features?))),
         );
+
         let mut remarks = vec![format!("{} stayed on other machines", counted(remote, "photo"))];
         let unusable = self.examples.len() - rows.len();
-        remarks.extend((unusable > 0).then(|| format!("{} left out", counted(unusable, "file"))));
+        if unusable > 0 {
+            remarks.push(format!("{} left out", counted(unusable, "file")));
+        }
         let data = Data::from_features(&self.backbone, &self.classes, &rows, reading, hints);
-        let data = data.filter(|_| self.classes.len() > 1);
-        let data = data.ok_or_else(|| FeaturesError::TooFew(self.folder.clone()))?;
+        let data = match data {
+            Some(data) if self.classes.len() > 1 => data,
+            _ => return Err(FeaturesError::TooFew(self.folder.clone())),
+        };
         let remarks =
             remarks.into_iter().map(Remark::Other).chain(data.remarks().to_vec()).collect();
         Ok(data.with_remarks(remarks))

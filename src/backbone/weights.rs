@@ -126,7 +126,9 @@ impl Backbone {
         let mut rows = vec![Vec::new(); photos.len()];
         for at in 0..self.networks.len() {
             let features = self.features_of_network(id, at, photos, fidelity);
-            rows.iter_mut().zip(features).for_each(|(row, features)| row.extend(features));
+            for (row, features) in rows.iter_mut().zip(features) {
+                row.extend(features);
+            }
         }
         rows.concat()
     }
@@ -167,9 +169,10 @@ pub(super) fn import(env: &Env, path: &Path) -> Result<BackboneId, FeaturesError
         |folder: &Path| ModelFolder::import(env, folder).map_err(|error| error.to_string());
     let own_folder =
         path.parent().filter(|folder| path.ends_with(WEIGHTS) && folder.join(CONFIG).is_file());
-    let imported = match path.is_dir() {
-        true => of_folder(path),
-        false => import_file(env, path).or_else(|reason| own_folder.map_or(Err(reason), of_folder)),
+    let imported = if path.is_dir() {
+        of_folder(path)
+    } else {
+        import_file(env, path).or_else(|reason| own_folder.map_or(Err(reason), of_folder))
     };
     imported.map_err(|reason| FeaturesError::File { path: path.to_owned(), reason })
 }
@@ -183,14 +186,15 @@ fn import_file(env: &Env, path: &Path) -> Result<BackboneId, String> {
         return Err(too_large());
     }
     memory::require(3 * length).map_err(|error| error.to_string())?;
+
     let mut bytes = Vec::new();
     let unreadable = |error: std::io::Error| {
-        let error = match error.kind() == std::io::ErrorKind::NotFound {
-            true if path.to_string_lossy().contains('+') => {
-                "at most two networks go side by side".to_owned()
-            }
-            true => "no network, file or folder has this name".to_owned(),
-            false => error.to_string(),
+        let error = if error.kind() != std::io::ErrorKind::NotFound {
+            error.to_string()
+        } else if path.to_string_lossy().contains('+') {
+            "at most two networks go side by side".to_owned()
+        } else {
+            "no network, file or folder has this name".to_owned()
         };
         let names =
             Vec::from_iter(Pretrained::ALL.iter().map(|pretrained| pretrained.name)).join(", ");
@@ -199,6 +203,7 @@ fn import_file(env: &Env, path: &Path) -> Result<BackboneId, String> {
     };
     let file = File::open(path).map_err(unreadable)?;
     file.take(length.max(BackboneId::MAX_BYTES)).read_to_end(&mut bytes).map_err(unreadable)?;
+
     let id = match description_in(&bytes) {
         Some(encoder) => id_of(&bytes, encoder, None),
         None if length > BackboneId::MAX_BYTES => return Err(too_large()),
@@ -291,6 +296,7 @@ fn recognize(bytes: &[u8]) -> Result<Pretrained, String> {
             || name.starts_with(&classifier)
             || name.ends_with(".num_batches_tracked")
     };
+
     let unused: Vec<_> = names.filter(|name| !is_expected(name)).collect();
     let Some(first) = unused.iter().min() else { return Ok(pretrained) };
     let first = excerpt(first);

@@ -126,7 +126,10 @@ impl AnswerJournal {
     fn clear(&self, journal: &Journal, files: [&str; 2]) -> io::Result<()> {
         journal.forget_keys();
         let Some(folder) = &self.folder else { return Ok(()) };
-        files.iter().try_for_each(|name| open_private_file(&folder.file(name))?.set_len(0))
+        for name in files {
+            open_private_file(&folder.file(name))?.set_len(0)?;
+        }
+        Ok(())
     }
 }
 

@@ -286,7 +286,8 @@ impl FeatureCache {
         let mut record = vec![0; self.record_len];
         read_at(&self.file, number * self.record_len as u64, &mut record).ok()?;
         let (body, checksum) = record.split_at(self.record_len - HASH);
-        body.strip_prefix(key).filter(|_| blake3::hash(body) == *checksum).map(<[u8]>::to_vec)
+        let features = body.strip_prefix(key)?;
+        (blake3::hash(body) == *checksum).then(|| features.to_vec())
     }
 
     /// Visits the number and the tag of each record, and completes the index. All processes write the same bytes to
@@ -299,7 +300,10 @@ impl FeatureCache {
         let stored =
             |number| tag_at(&self.file, number * self.record_len as u64 + (HASH - TAG) as u64);
         if self.records() < MIN_INDEXED_RECORDS {
-            return (0..self.records()).try_for_each(|at| stored(at).map(|tag| each(at, tag)));
+            for at in 0..self.records() {
+                each(at, stored(at)?);
+            }
+            return Ok(());
         }
         let mut index = open_private_file(&self.path.with_file_name(FEATURE_INDEX))?;
         let agrees = |number| stored(number).ok() == tag_at(&index, number * TAG as u64).ok();
@@ -414,7 +418,9 @@ mod tests {
                 .add(&[number; HASH], &[number; FEATURES])
                 .unwrap();
         };
-        (1..=3).for_each(add);
+        for number in 1..=3 {
+            add(number);
+        }
         let mut bytes = std::fs::read(&path).unwrap();
         bytes[100] ^= 1;
         std::fs::write(&path, &bytes[..3 * record_len(FEATURES) - 1]).unwrap();
@@ -437,7 +443,9 @@ mod tests {
         // An earlier version starts again, and leaves the index.
         std::fs::write(&path, []).unwrap();
         pad();
-        (5..=8).for_each(add);
+        for number in 5..=8 {
+            add(number);
+        }
         assert_eq!(found(&path), [(5, 5), (6, 6), (7, 7), (8, 8)]);
     }
 

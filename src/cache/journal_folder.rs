@@ -48,7 +48,9 @@ impl JournalFolder {
         others.sort_by_cached_key(|other| {
             other.file(CONTENT).metadata().and_then(|file| file.modified()).ok()
         });
-        others.iter().rev().skip(MAX_FOLDERS - 1).for_each(Self::remove);
+        for other in others.iter().rev().skip(MAX_FOLDERS - 1) {
+            other.remove();
+        }
         Ok(())
     }
 

@@ -90,7 +90,9 @@ pub(crate) fn read_verified(env: &Env, path: &Path, blob: BlobRef) -> Option<Byt
     let bytes = read_blob(path, blob);
     let mut verified = env.loaded().verified_files.lock();
     verified.retain(|file| file.path != path);
-    if let Some(modified) = modified.filter(|_| bytes.is_some()) {
+    if bytes.is_some()
+        && let Some(modified) = modified
+    {
         verified.insert(0, VerifiedFile { hash: blob.hash, path: path.to_owned(), modified });
         verified.truncate(MAX_FILES);
     }

@@ -146,7 +146,7 @@ pub(crate) fn runs(name: &str, _: &Path) -> Option<Kind> {
 pub(crate) fn run(name: &str, path: &Path) -> Option<Kind> {
     let number = name.strip_prefix("node-").or_else(|| name.strip_prefix("train-"));
     let is_store = number.is_some_and(|number| number.parse::<u8>().is_ok())
-        || path.join("format").is_file() && path.join("runs").is_dir();
+        || (path.join("format").is_file() && path.join("runs").is_dir());
     match name {
         "data" | "events.jsonl" | "events.lock" | "helped" | "summary.json" => Some(Kind::File),
         _ => is_store.then_some(Kind::Folder(store)),

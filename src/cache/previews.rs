@@ -47,12 +47,13 @@ impl PreviewCache {
 
     /// Removes the journals that have one of these image files.
     pub(crate) fn forget(env: &Env, files: &BTreeSet<FileHash>) {
-        let is_clean = |cache: &JournalFolder| {
-            cache.journal(PREVIEW_JOURNAL).is_ok_and(|journal| !holds_any_file(&journal, files))
-        };
-        JournalFolder::all(env, PREFIX)
-            .iter()
-            .filter(|cache| !is_clean(cache))
-            .for_each(JournalFolder::remove);
+        for cache in JournalFolder::all(env, PREFIX) {
+            let is_clean = cache
+                .journal(PREVIEW_JOURNAL)
+                .is_ok_and(|journal| !holds_any_file(&journal, files));
+            if !is_clean {
+                cache.remove();
+            }
+        }
     }
 }

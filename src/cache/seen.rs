@@ -41,8 +41,10 @@ pub(crate) fn write(env: &Env, data_id: &str, seen: &BTreeSet<Fingerprint>) -> i
         owned_files::records(&entry.file_name().to_string_lossy(), &entry.path()).is_some()
     });
     records.sort_by_cached_key(|entry| entry.metadata().and_then(|found| found.modified()).ok());
-    let mut oldest = records.iter().rev().skip(MAX_RECORDS);
-    oldest.try_for_each(|entry| OwnedFiles::at(&entry.path(), owned_files::records).delete())
+    for entry in records.iter().rev().skip(MAX_RECORDS) {
+        OwnedFiles::at(&entry.path(), owned_files::records).delete()?;
+    }
+    Ok(())
 }
 
 pub(crate) fn forget(env: &Env, data_id: &str) {

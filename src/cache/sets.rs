@@ -322,7 +322,9 @@ mod tests {
         assert!(cache.open(data.id()).is_none() && !cache.list()[0].is_complete);
         let mut partial = begin(&cache, &data);
         assert_eq!(partial.missing().len(), 2, "one is there");
-        (0..2).for_each(|number| put(&mut partial, &data, number));
+        for number in 0..2 {
+            put(&mut partial, &data, number);
+        }
         let read = partial.finish().unwrap();
         assert_eq!((read.id(), read.shape()), (data.id(), data.shape()));
         assert_eq!(read.train(1).row(2999), data.train(1).row(2999));
@@ -338,7 +340,9 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let (data, cache) = set(temp.path());
         let mut partial = begin(&cache, &data);
-        (0..3).for_each(|number| put(&mut partial, &data, number));
+        for number in 0..3 {
+            put(&mut partial, &data, number);
+        }
         partial.finish().unwrap();
         let content = cache.list()[0].folder.join(CONTENT);
         let mut bytes = fs::read(&content).unwrap();

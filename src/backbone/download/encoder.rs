@@ -87,6 +87,7 @@ impl<'a> EncoderDownload<'a> {
             None if file == CONFIG && !repository.is_known => Err(HubError::NotFound(hub.host()?)),
             reply => Ok(reply.map(|reply| reply.bytes)),
         })?;
+
         let mut size = None;
         let mut sha256 = None;
         let index = TensorIndex::read::<HubError>(&config, |range| {
@@ -108,6 +109,7 @@ impl<'a> EncoderDownload<'a> {
             ))
             .into());
         }
+
         // Some mirrors state no hash beside a part of a file.
         if sha256.is_none() && expected.is_none() {
             sha256 = repository.read_optional(WEIGHTS, &Part::Head)?.and_then(|reply| reply.sha256);
@@ -157,6 +159,7 @@ impl<'a> EncoderDownload<'a> {
         {
             return Ok(pin(env, &self.name.to_string(), &id)?);
         }
+
         self.index.check_memory()?;
         let wanted = Wanted {
             repository: self.origin.repository(),
@@ -210,7 +213,8 @@ fn keep(
     origin: &HubName,
 ) -> Result<(), ImportError> {
     let id = file.keep(env, Some(origin))?;
-    [origin, name].iter().try_for_each(|name| pin(env, &name.to_string(), &id))
+    pin(env, &origin.to_string(), &id)?;
+    pin(env, &name.to_string(), &id)
 }
 
 fn sha256_of(mut file: &File) -> io::Result<String> {

@@ -146,7 +146,9 @@ fn reference(text: &str) -> Option<(&str, &str)> {
     if let Some(rest) = text.strip_prefix("${") {
         return rest.split_once('}');
     }
-    if let Some(rest) = text.strip_prefix('%').filter(|_| cfg!(windows)) {
+    if cfg!(windows)
+        && let Some(rest) = text.strip_prefix('%')
+    {
         return rest.split_once('%');
     }
     let rest = text.strip_prefix('$')?;
@@ -215,7 +217,7 @@ fn exempts(entry: &str, url: &Url) -> bool {
     let has_port = |(name, _): &(&str, &str)| !name.contains(':') || name.ends_with(']');
     let (name, port) = entry.rsplit_once(':').filter(has_port).unwrap_or((entry, ""));
     if scheme != url.scheme()
-        || !port.is_empty() && port.parse().ok() != url.port_or_known_default()
+        || (!port.is_empty() && port.parse().ok() != url.port_or_known_default())
     {
         return false;
     }

@@ -111,9 +111,10 @@ impl DownloadError {
     /// The error of reading an answer's body.
     pub(super) fn of_body(error: &io::Error) -> Self {
         let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
-        Self::Broken(match matches!(inner, Some(ureq::Error::Timeout(_))) {
-            true => "timeout: the server stopped sending".to_owned(),
-            false => format!("the connection broke: {}", shown(&error.to_string())),
+        Self::Broken(if matches!(inner, Some(ureq::Error::Timeout(_))) {
+            "timeout: the server stopped sending".to_owned()
+        } else {
+            format!("the connection broke: {}", shown(&error.to_string()))
         })
     }
 }

@@ -76,10 +76,14 @@ pub(crate) fn caveat(network: &BackboneId) -> Option<String> {
             ));
         }
         let is_default = pinned_encoders().any(|(_, pinned)| pinned.hash() == network.hash());
-        return (!is_default).then(|| {
-format!("ffp2p takes the mean of the tokens, and ignores any pooling, prompt or length that {name} states; compare it with the default encoder")
-});
+        if is_default {
+            return None;
+        }
+        return Some(format!(
+            "ffp2p takes the mean of the tokens, and ignores any pooling, prompt or length that {name} states; compare it with the default encoder"
+        ));
     }
+
     let side = usize::from(pretrained_of(network).described()?.side);
     (side > MAX_PHOTO_SIDE).then(|| {
         format!(

@@ -84,8 +84,13 @@ impl<'a> Repository<'a> {
                 }
                 Err(error) => error,
             };
-            let wait = error.pause(Duration::from_secs(1 << retries));
-            let Some(wait) = wait.filter(|_| retries < MAX_RETRIES) else { return Err(error) };
+
+            if retries >= MAX_RETRIES {
+                return Err(error);
+            }
+            let Some(wait) = error.pause(Duration::from_secs(1 << retries)) else {
+                return Err(error);
+            };
             (self.watch)(Progress::Retry { why: error.to_string(), wait })?;
             self.hub.wait(wait)?;
             retries += 1;
@@ -109,6 +114,7 @@ impl<'a> Repository<'a> {
                 "the repository has just changed; try again".to_owned(),
             ));
         }
+
         let range = match part {
             Part::Head => 0..0,
             Part::From(start) => *start..start + MAX_JSON_BYTES,

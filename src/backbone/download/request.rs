@@ -53,10 +53,11 @@ pub(super) fn get(
     let mut sha256 = None;
     // Each hop has its own proxy and its own right to the token, so redirects are followed here.
     for _ in 0..=MAX_REDIRECTS {
-        let token = token.filter(|_| url.origin() == address.origin());
+        let is_endpoint = url.origin() == address.origin();
+        let token = if is_endpoint { token } else { None };
         let response = send(environment, &url, token, part)?;
         // An ETag from the hub's storage servers is not the file's SHA-256.
-        if url.origin() == address.origin() {
+        if is_endpoint {
             commit = commit.or(header(&response, "x-repo-commit").map(str::to_owned));
             sha256 = sha256.or(stated_hash(&response));
         }
@@ -104,6 +105,7 @@ fn send(
         .timeout_per_read(timeout)
         .timeout_per_write(timeout)
         .user_agent(concat!("ffp2p/", env!("CARGO_PKG_VERSION")));
+
     let agent = config.build().new_agent();
     let request = match part {
         Part::Head => agent.head(url.as_str()),
@@ -169,7 +171,10 @@ fn asked_wait<B>(response: &Response<B>, now: SystemTime) -> Option<Duration> {
     let now = header(response, "date").and_then(date).unwrap_or(now);
     let until = |text| Some(date(text)?.duration_since(now).unwrap_or_default());
     let reset = || {
-        let limit = header(response, "ratelimit").filter(|_| response.status() == 429)?;
+        if response.status() != 429 {
+            return None;
+        }
+        let limit = header(response, "ratelimit")?;
         limit.split([';', ',']).find_map(|part| seconds(part.trim().strip_prefix("t=")?))
     };
     header(response, "retry-after")

@@ -103,10 +103,13 @@ impl<'a> Transfer<'a> {
             if self.asks_differently(&error)? {
                 continue;
             }
+
             requests += 1;
             retries = if self.partial.len() > before { 0 } else { retries + 1 };
-            let is_allowed = retries <= MAX_RETRIES && requests < MAX_REQUESTS;
-            let Some(wait) = self.pause_after(&error, retries).filter(|_| is_allowed) else {
+            if retries > MAX_RETRIES || requests >= MAX_REQUESTS {
+                return Err(error);
+            }
+            let Some(wait) = self.pause_after(&error, retries) else {
                 return Err(error);
             };
             (self.watch)(Progress::Retry { why: error.to_string(), wait })?;
@@ -171,6 +174,7 @@ impl<'a> Transfer<'a> {
         if !std::mem::replace(&mut self.has_begun, true) {
             (self.watch)(Progress::Begun { kept })?;
         }
+
         let broken = |error| DownloadError::of_body(&error);
         // A server that ignores the range sends everything again.
         io::copy(&mut body.by_ref().take(known), &mut io::sink()).map_err(broken)?;
@@ -301,7 +305,9 @@ impl PartialFile {
 
 impl Drop for PartialFile {
     fn drop(&mut self) {
-        if let Some(path) = self.path.as_ref().filter(|_| self.len == 0) {
+        if self.len == 0
+            && let Some(path) = &self.path
+        {
             // An empty file that stays does no harm.
             let _ = fs::remove_file(path);
         }

@@ -143,9 +143,10 @@ impl ImageConfig {
         let encoder = &mut self.encoder;
         let crops = field(settings, "do_center_crop", !settings["crop_size"].is_null())?;
         encoder.side = side(settings, if crops { "crop_size" } else { "size" }, encoder.side)?;
-        let rescale_factor = match field(settings, "do_rescale", true)? {
-            true => field(settings, "rescale_factor", 1.0 / 255.0)?,
-            false => 1.0,
+        let rescale_factor = if field(settings, "do_rescale", true)? {
+            field(settings, "rescale_factor", 1.0 / 255.0)?
+        } else {
+            1.0
         };
         let normalizes = field(settings, "do_normalize", true)?;
         let by_colour = |name: &str, without: f64| {
@@ -180,8 +181,10 @@ fn side(config: &Value, name: &str, default: u16) -> Result<u16, ImportError> {
         return Ok(default);
     }
     let forms = [value, &value["shortest_edge"], &value["height"], &value[0]];
-    let is_square = value["height"] == value["width"] && value[0] == value[1];
-    let side = forms.into_iter().find_map(Value::as_u64).filter(|_| is_square);
+    if value["height"] != value["width"] || value[0] != value[1] {
+        return Err(unsupported(config, name));
+    }
+    let side = forms.into_iter().find_map(Value::as_u64);
     side.and_then(|side| side.try_into().ok()).ok_or_else(|| unsupported(config, name))
 }
 

@@ -26,7 +26,8 @@ impl ModelFolder {
     pub(crate) fn open(folder: &Path) -> Result<Self, ImportError> {
         // Opening a pipe would block.
         let open = |name: &str| {
-            Some(folder.join(name)).filter(|path| path.is_file()).map(File::open).transpose()
+            let path = folder.join(name);
+            if path.is_file() { File::open(path).map(Some) } else { Ok(None) }
         };
         let config = Config::read::<ImportError>(|name| {
             Ok(open(name)?.map(|mut file| read_range(&mut file, 0..MAX_JSON_BYTES)).transpose()?)
@@ -65,10 +66,11 @@ impl ModelFolder {
         let content = format!("{config} {hash}");
         let id = match cached(&content) {
             Some(id) => id,
-            None => opened
-                .quantize()?
-                .keep(env, None)
-                .and_then(|id| pin(env, &content, &id).map(|()| id))?,
+            None => {
+                let id = opened.quantize()?.keep(env, None)?;
+                pin(env, &content, &id)?;
+                id
+            }
         };
         // This only saves time, and the cache may be read-only.
         if let Some(state) = state {

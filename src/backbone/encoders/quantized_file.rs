@@ -133,11 +133,10 @@ pub(crate) struct TensorWriter(Vec<Encoded>);
 
 impl TensorWriter {
     pub(crate) fn push(&mut self, tensor: Tensor) {
-        let (dtype, bytes) = match tensor.holds_bytes() {
-            true => (Dtype::I8, signed_bytes(&tensor.data)),
-            false => {
-                (Dtype::F32, tensor.data.iter().flat_map(|value| value.to_le_bytes()).collect())
-            }
+        let (dtype, bytes) = if tensor.holds_bytes() {
+            (Dtype::I8, signed_bytes(&tensor.data))
+        } else {
+            (Dtype::F32, tensor.data.iter().flat_map(|value| value.to_le_bytes()).collect())
         };
         self.0.push(Encoded { name: tensor.name, shape: tensor.shape, dtype, bytes });
     }

@@ -159,12 +159,15 @@ impl PieceFormat {
     /// How many of these inputs fill a piece; `None` if all leave room.
     pub(super) fn fitting(self, inputs: &[&[u8]]) -> Option<usize> {
         let mut len = 0;
-        let is_last = |(count, input): &(usize, &&[u8])| {
+        for (count, input) in (1..).zip(inputs) {
             len += input.len();
-            len >= self.full_len
-                || matches!(self.layout, Layout::Jpeg { count: most } if *count >= most)
-        };
-        (1..).zip(inputs).find(is_last).map(|(count, _)| count)
+            if len >= self.full_len
+                || matches!(self.layout, Layout::Jpeg { count: most } if count >= most)
+            {
+                return Some(count);
+            }
+        }
+        None
     }
 
     /// Whether a piece can have this size.

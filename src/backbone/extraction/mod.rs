@@ -61,7 +61,7 @@ pub(crate) fn extract_with(
     env: &Env,
     images: Data,
     source: Option<&Source>,
-    backbone: &BackboneId,
+    id: &BackboneId,
     turn: Turn,
     help: Option<&Team>,
     watch: &mut TryWatch<'_>,
@@ -69,7 +69,7 @@ pub(crate) fn extract_with(
     if !images.are_images() {
         return Err(FeaturesError::NotImages);
     }
-    let id = backbone;
+
     let network = Extractor::Photos(Backbone::cached_in(env, id)?);
     let backbone = Loaded { id, network: &network, help };
     let images = if matches!(source, Some(Source::Folder { .. })) {
@@ -77,15 +77,9 @@ pub(crate) fn extract_with(
     } else {
         images.without_originals()
     };
-    let features = of_samples(
-        env,
-        &images,
-        &Vec::from_iter(0..images.sample_count()),
-        source,
-        backbone,
-        turn,
-        watch,
-    )?;
+
+    let samples = Vec::from_iter(0..images.sample_count());
+    let features = of_samples(env, &images, &samples, source, backbone, turn, watch)?;
     Ok(images.with_features(id.clone(), &features))
 }
 
@@ -203,12 +197,14 @@ fn of_samples(
 ) -> Result<StoredRows, FeaturesError> {
     // Without turned files both orders give the same features, and older caches serve as they are.
     let [own, other] =
-        match backbone.id.side().is_some() || turn == Turn::First && images.has_turned_files() {
-            true => [Turn::First, Turn::Last],
-            false => [Turn::Last, Turn::First],
+        if backbone.id.side().is_some() || (turn == Turn::First && images.has_turned_files()) {
+            [Turn::First, Turn::Last]
+        } else {
+            [Turn::Last, Turn::First]
         };
     let frame =
         backbone.id.frame().turned(if images.has_turned_files() { own } else { Turn::First });
+
     let key = |sample, turn| sample_key(images, sample, turn);
     let keys = Vec::from_iter(samples.iter().map(|sample| key(*sample, own)));
     let mut work = Extraction::new(env, &keys, backbone, &|photo| Some(photo.to_vec()), watch)?;
@@ -216,7 +212,8 @@ fn of_samples(
         let upright = samples.iter().filter(|sample| !images.is_turned(**sample));
         work.adopt_twins(upright.map(|sample| (key(*sample, other), key(*sample, own))).collect());
     }
-    let offer_all = |work: &mut Extraction<'_, '_>| {
+
+    work.complete(|work| {
         if work.failure.is_some() {
             return;
         }
@@ -232,8 +229,7 @@ fn of_samples(
                 read.map_or_else(FeaturesError::from, |()| FeaturesError::changed(source)),
             );
         }
-    };
-    work.complete(offer_all)
+    })
 }
 
 /// The kind of features, the network that computes them, and the machines that help.
@@ -282,7 +278,10 @@ impl<'a, 'w> Extraction<'a, 'w> {
             .and_then(|()| StoredRows::new(scratch_store(env), keys.len(), width))
             .map_err(FeaturesError::disk)?;
         let mut missing = BTreeMap::<_, Vec<_>>::new();
-        keys.iter().zip(0..).for_each(|(key, at)| missing.entry(*key).or_default().push(at));
+        for (at, key) in keys.iter().enumerate() {
+            missing.entry(*key).or_default().push(at);
+        }
+
         let pool = Pool::new(feature_threads(env));
         let mut work = Self {
             env,
@@ -299,6 +298,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
             failure: None,
             claim: None,
         };
+
         match OwnCache::open(env, backbone.id) {
             Ok(mut cache) => {
                 // Pairs that share one network are different jobs.
@@ -306,9 +306,10 @@ impl<'a, 'w> Extraction<'a, 'w> {
                 let job = blake3::keyed_hash(salt.as_bytes(), keys.as_flattened());
                 work.take_cached(&mut cache, &job)?;
                 // The set itself comes first.
-                work.cache = (2 * work.missing.len() as u64 * width as u64
-                    <= disk_room(&scratch_folder(env)).max(cache_size()))
-                .then_some(cache);
+                let needed = 2 * work.missing.len() as u64 * width as u64;
+                if needed <= disk_room(&scratch_folder(env)).max(cache_size()) {
+                    work.cache = Some(cache);
+                }
             }
             Err(error) => tracing::debug!(%error, "features are not cached"),
         }
@@ -334,7 +335,9 @@ impl<'a, 'w> Extraction<'a, 'w> {
 
     fn put_cached(&mut self, cache: &mut OwnCache) {
         for key in cache.look_up(&self.missing) {
-            cache.get(&key).iter().for_each(|features| self.put(&key, features));
+            if let Some(features) = cache.get(&key) {
+                self.put(&key, &features);
+            }
         }
     }
 
@@ -362,7 +365,9 @@ impl<'a, 'w> Extraction<'a, 'w> {
     fn adopt_twins(&mut self, twins: BTreeMap<FileHash, FileHash>) {
         let Some(mut cache) = self.cache.take() else { return };
         for key in cache.look_up(&twins) {
-            cache.get(&key).iter().for_each(|features| self.put(&twins[&key], features));
+            if let Some(features) = cache.get(&key) {
+                self.put(&twins[&key], &features);
+            }
         }
         self.cache = Some(cache);
         self.total = self.missing.len();
@@ -411,11 +416,13 @@ impl<'a, 'w> Extraction<'a, 'w> {
 
         let prepare = self.prepare;
         let id = self.backbone.id;
-        let input = |image: &[u8]| match id.is_jpeg() {
-            true => Some(jpeg_input::encode(&prepare(image)?, id.frame().side())),
-            false => prepare(image),
-        };
-        let photos = self.pool.map(&batch, |(key, image)| Some((*key, input(image)?)));
+        let photos = self.pool.map(&batch, |(key, image)| {
+            let mut input = prepare(image)?;
+            if id.is_jpeg() {
+                input = jpeg_input::encode(&input, id.frame().side());
+            }
+            Some((*key, input))
+        });
         self.compute(&Vec::from_iter(photos.into_iter().flatten()));
     }
 
@@ -425,7 +432,9 @@ impl<'a, 'w> Extraction<'a, 'w> {
         let (keys, inputs): (Vec<_>, Vec<_>) =
             photos.iter().map(|(key, photo)| (*key, &photo[..])).unzip();
         let rows = if let Some(shared) = &mut self.shared {
-            keys.into_iter().zip(inputs).for_each(|(key, photo)| shared.add(key, photo));
+            for (key, photo) in keys.into_iter().zip(inputs) {
+                shared.add(key, photo);
+            }
             shared.take_own()
         } else if let (Some(cache), Extractor::Photos(backbone)) = (&self.cache, network)
             && let Some(features) = cache.complete(backbone, id, &self.pool, photos)
@@ -434,7 +443,10 @@ impl<'a, 'w> Extraction<'a, 'w> {
         } else {
             keyed_rows(&keys, &network.features_on(&self.pool, id, &inputs))
         };
-        rows.iter().for_each(|(key, features)| self.put_and_cache(key, features));
+
+        for (key, features) in rows {
+            self.put_and_cache(&key, &features);
+        }
         self.report();
     }
 
@@ -468,6 +480,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
             .into_iter()
             .filter_map(|at| self.missing.remove_entry(keys[at]))
             .collect();
+
         if !audited.is_empty() {
             let rest = mem::replace(&mut self.missing, audited.clone());
             self.total = audited.len();
@@ -476,8 +489,10 @@ impl<'a, 'w> Extraction<'a, 'w> {
             self.missing.extend(rest);
         }
         if self.failure.is_some() {
+            // An unfinished audit says nothing against the cache.
             return true;
         }
+
         let is_sound = audited
             .iter()
             .all(|(key, samples)| blake3::hash(&self.row(samples[0])) == claimed[key]);
@@ -543,7 +558,9 @@ impl<'a, 'w> Extraction<'a, 'w> {
             && let Some(shared) = &mut self.shared
         {
             let has_more = shared.drain_piece();
-            shared.take_own().iter().for_each(|(key, features)| self.put_and_cache(key, features));
+            for (key, features) in shared.take_own() {
+                self.put_and_cache(&key, &features);
+            }
             self.report();
             if !has_more {
                 return;

@@ -236,12 +236,13 @@ impl<'a> SharedWork<'a> {
     fn settle(&mut self, max_backlog: usize) {
         while let Some(Audit { key, row, took_us }) = self.auditor.next(max_backlog) {
             self.tally.audited += 1;
-            self.checks
-                .on_audited(key, &row, took_us)
-                .into_iter()
-                .for_each(|liar| self.expel(liar));
+            for liar in self.checks.on_audited(key, &row, took_us) {
+                self.expel(liar);
+            }
         }
-        self.team.take_deliveries().iter().for_each(|delivery| self.take_in(delivery));
+        for delivery in self.team.take_deliveries() {
+            self.take_in(&delivery);
+        }
         self.checks.set_present(&self.team.helpers());
         for (key, input) in self.checks.take_own() {
             self.auditor.add(key, input);
@@ -299,7 +300,9 @@ impl<'a> SharedWork<'a> {
         }
         for piece in pieces {
             if self.team.lease(&piece) {
-                piece.keys.iter().for_each(|key| self.checks.on_leased(Hash(*key)));
+                for key in &piece.keys {
+                    self.checks.on_leased(Hash(*key));
+                }
             } else {
                 self.compute_here(&piece);
             }

@@ -15,7 +15,9 @@ fn helpers_that_lie_stall_or_vanish_change_no_feature() {
     let helpers = [1, 2, 3, 4, 5].map(|number| NodeId([number; 32]));
     let [honest, late_liar, truncating, _stalled, vanishing] = helpers;
     let team = Team::new(PieceLeases::new(50, 1));
-    helpers.into_iter().for_each(|helper| team.admit(helper));
+    for helper in helpers {
+        team.admit(helper);
+    }
     let mut work = SharedWork::new(
         Env::process(),
         &team,
@@ -136,7 +138,9 @@ fn with_busy_owner(forges: impl Fn(u8, u16) -> bool) -> (Rows, Tally) {
         ..Round::for_features(&backbone)
     };
     let team = Team::new(PieceLeases::new(20, 1));
-    (0..6).for_each(|helper| team.admit(NodeId([helper; 32])));
+    for helper in 0..6 {
+        team.admit(NodeId([helper; 32]));
+    }
     let mut work =
         SharedWork::new(Env::process(), &team, &round, None, 4, Box::new(|photos| photos.concat()));
     work.checks.on_audited(Hash([0; 32]), &[], 1 << 40);

@@ -147,9 +147,10 @@ fn shuffled(texts: &Texts) -> impl Iterator<Item = String> {
 
 pub(crate) fn default_text_encoder(texts: &Texts, settings: &SpecBuilder) -> BackboneId {
     let in_order = (0..texts.count()).filter_map(|number| texts.read(number).ok());
-    let is_english = match settings.resolved_defaults().wide_language_survey {
-        true => are_english(shuffled(texts)),
-        false => are_long_ones_english(&starts_of(in_order), true),
+    let is_english = if settings.resolved_defaults().wide_language_survey {
+        are_english(shuffled(texts))
+    } else {
+        are_long_ones_english(&starts_of(in_order), true)
     };
     if is_english { english_encoder() } else { multilingual_encoder() }
 }
