@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::{default_choice::sized, error::FeaturesError, extraction::of_image_files};
 use crate::{
     data::{
-        BackboneId, FileHash, PHOTO_SIDE, TryWatch, counted, images_below, listed_names,
-        shorter_side, visit_images,
+        BackboneId, FileHash, ImageList, PHOTO_SIDE, TryWatch, counted, images_below, is_container,
+        listed_names, shorter_side, visit_images,
     },
     env::Env,
     spec::{feature_count, is_usable},
@@ -204,13 +204,12 @@ impl FeatureUpload {
         };
         let files: Vec<_> = listing.photos.keys().take(MAX_UPLOAD_PHOTOS).copied().collect();
         let mut visit = |offer: &mut dyn FnMut(&[u8]) -> bool| {
-            let mut goes_on = true;
             // A file that cannot be read again counts as unusable below.
-            let _ = images_below(folder, &mut |_, file| {
-                if goes_on && let Ok(file) = file {
-                    goes_on = offer(file);
-                }
-            });
+            if is_container(folder)
+                && let Ok(images) = ImageList::open(folder)
+            {
+                drop(images.read(&mut |_, file| file.ok().is_none_or(&mut *offer)));
+            }
         };
         let computed = of_image_files(env, &files, &backbone, &mut visit, watch)?;
 
