@@ -178,11 +178,8 @@ pub(crate) fn least_resolution(photos: u32) -> Option<usize> {
 /// The features of these weights for so many photos, whose files usually have this shorter side.
 pub(crate) fn sized(weights: &BackboneId, of_files: usize, photos: u32) -> BackboneId {
     let usual = resolution_of(&with_sides(weights, of_files, None));
-    with_sides(
-        weights,
-        of_files,
-        usual.max(least_resolution(photos)).filter(|_| weights.networks().count() > 1),
-    )
+    let is_pair = weights.networks().count() > 1;
+    with_sides(weights, of_files, if is_pair { usual.max(least_resolution(photos)) } else { None })
 }
 
 /// `resolution` is that of a second network, or of a transformer that is alone.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{error::FeaturesError, loaded_networks, weights::parse_cached};
 use crate::{env::Env, spec::Spec};
 
-/// Loads them from the cache for this spec and all its clones, unless it has them or needs none.
+/// Loads the frozen weights from the cache for this spec and all its clones, unless it has them or needs none.
 pub(crate) fn attach_frozen(env: &Env, spec: &Spec) -> Result<(), FeaturesError> {
     let layers = &spec.network.layers;
     let (Some(id), Some(pretrained), None) =

@@ -30,9 +30,10 @@ pub(crate) fn check_memory(env: &Env, id: &BackboneId) -> Result<(), FeaturesErr
     let threads = feature_threads(env) as u64;
     // A file stays in memory until its network is complete.
     let needed = sizes.iter().sum::<u64>() * 5 / 4 + largest + (threads + 1) * THREAD_BYTES;
-    room()
-        .filter(|room| *room < needed)
-        .map_or(Ok(()), |room| Err(FeaturesError::NoMemory { needed, room }))
+    match room() {
+        Some(room) if room < needed => Err(FeaturesError::NoMemory { needed, room }),
+        _ => Ok(()),
+    }
 }
 
 pub(super) fn find(env: &Env, id: &BackboneId) -> Option<Arc<FrozenNetwork>> {

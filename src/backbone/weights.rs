@@ -323,10 +323,10 @@ fn copied_name(id: &BackboneId) -> String {
 
 /// The file of one network, if the cache has it.
 pub(crate) fn cached_file(env: &Env, id: &BackboneId) -> Option<Bytes> {
-    let copied = || {
-        models::read_verified(env, &models::model_path(env, &copied_name(id)).ok()?, blob_of(id))
-    };
-    models::kept_model(env, blob_of(id)).or_else(copied)
+    if let Some(file) = models::kept_model(env, blob_of(id)) {
+        return Some(file);
+    }
+    models::read_verified(env, &models::model_path(env, &copied_name(id)).ok()?, blob_of(id))
 }
 
 /// The file of one network or else its compact form, if the cache has either.
@@ -371,39 +371,35 @@ fn shown_place(env: &Env, name: String) -> String {
 
 /// The address on the hub and the place in the cache of each published file that is missing.
 pub(crate) fn manual_downloads(env: &Env, id: &BackboneId) -> Vec<(String, String)> {
-    let download = |id: &BackboneId| {
-        HubFile::of(id)
-            .map(|file| (file.address(HUB, file.revision), shown_place(env, copied_name(id))))
-    };
-    missing_networks(env, id).iter().filter_map(download).collect()
+    let mut downloads = Vec::new();
+    for id in missing_networks(env, id) {
+        if let Some(file) = HubFile::of(&id) {
+            downloads.push((file.address(HUB, file.revision), shown_place(env, copied_name(&id))));
+        }
+    }
+    downloads
 }
 
 fn missing(env: &Env, id: &BackboneId) -> FeaturesError {
-    let copy = |id: &BackboneId| {
-        if id.encoder().is_some() {
-            let name = origin_of(id).map_or_else(
-                || {
-                    text_description(id)
-                        .map_or(pretrained_of(id).title, |text| text.family.title())
-                        .to_owned()
-                },
-                |origin| origin.repository().to_owned(),
-            );
-            return format!(
-                "{} ({name}, {}) from a machine that has it",
-                shown_place(env, id.hash().to_owned()),
-                megabytes(id.size())
-            );
-        }
-
-        let (what, place) = manual_downloads(env, id).pop().unwrap_or_else(|| {
-            (
-                "the file that --features named for the training".to_owned(),
-                shown_place(env, id.hash().to_owned()),
-            )
-        });
-        format!("{what} ({}) to {place}", megabytes(id.size()))
-    };
-    let copies: Vec<String> = missing_networks(env, id).iter().map(copy).collect();
+    let copies = Vec::from_iter(missing_networks(env, id).iter().map(|id| what_to_copy(env, id)));
     FeaturesError::Missing { id: id.clone(), advice: format!("copy {}", copies.join(" and ")) }
+}
+
+fn what_to_copy(env: &Env, id: &BackboneId) -> String {
+    let size = megabytes(id.size());
+    let place = shown_place(env, id.hash().to_owned());
+    if id.encoder().is_some() {
+        let origin = origin_of(id);
+        let name = match (&origin, text_description(id)) {
+            (Some(origin), _) => origin.repository(),
+            (None, Some(text)) => text.family.title(),
+            (None, None) => pretrained_of(id).title,
+        };
+        return format!("{place} ({name}, {size}) from a machine that has it");
+    }
+
+    match manual_downloads(env, id).pop() {
+        Some((address, place)) => format!("{address} ({size}) to {place}"),
+        None => format!("the file that --features named for the training ({size}) to {place}"),
+    }
 }

@@ -35,7 +35,7 @@ const MAX_RECORDS: u64 = 8_000_000;
 /// Another process that adds no record for 20 seconds may be suspended, and is no longer waited for.
 const JOB_POLL: Duration = Duration::from_millis(250);
 const MAX_IDLE_POLLS: u32 = 80;
-/// How often the lock is tried while another process writes a record.
+/// Another process that takes 20 seconds to write a record is no longer waited for.
 const WRITE_POLL: Duration = Duration::from_millis(5);
 const MAX_WRITE_POLLS: u32 = 4000;
 const MAX_PID_DIGITS: u64 = 10;

@@ -84,16 +84,18 @@ impl Hub {
 
     /// The downloads of the networks of a backbone that the cache lacks.
     pub(crate) fn downloads_for(&self, id: &BackboneId) -> Vec<Download> {
-        let download = |network: &BackboneId| {
-            let name = match (origin_of(network), HubFile::of(network)) {
-                (Some(origin), _) => return self.download_of(&origin),
-                (None, Some(file)) if self.cached_by_client(&file).is_some() => return None,
-                (None, Some(file)) => file.repository,
-                (None, None) => network.hash(),
-            };
-            Some(Download { name: name.to_owned(), bytes: Some(network.size()) })
+        let missing = missing_networks(&self.env, id);
+        missing.iter().filter_map(|network| self.download_of_network(network)).collect()
+    }
+
+    fn download_of_network(&self, network: &BackboneId) -> Option<Download> {
+        let name = match (origin_of(network), HubFile::of(network)) {
+            (Some(origin), _) => return self.download_of(&origin),
+            (None, Some(file)) if self.cached_by_client(&file).is_some() => return None,
+            (None, Some(file)) => file.repository,
+            (None, None) => network.hash(),
         };
-        missing_networks(&self.env, id).iter().filter_map(download).collect()
+        Some(Download { name: name.to_owned(), bytes: Some(network.size()) })
     }
 
     /// The file, if one of the hub's own clients has downloaded it.

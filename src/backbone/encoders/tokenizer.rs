@@ -113,7 +113,7 @@ impl Tokenizer {
         guarded(|| self.0.encode_fast("", true))?.get_ids().try_into().map_err(wrong)
     }
 
-    /// Without those.
+    /// The tokens of a text, without the special ones at its ends.
     pub(crate) fn ids(&self, text: &str) -> Result<Vec<u32>, ImportError> {
         Ok(guarded(|| self.0.encode_fast(text, false))?.get_ids().to_vec())
     }

@@ -111,8 +111,12 @@ pub(super) fn of_image_files(
         work.flush();
     }
     work.check()?;
-    let row = |(at, file)| (!work.missing.contains_key(&key(file))).then(|| work.row(at));
-    Ok(files.iter().enumerate().map(row).collect())
+
+    let mut rows = Vec::new();
+    for (at, file) in files.iter().enumerate() {
+        rows.push(if work.missing.contains_key(&key(file)) { None } else { Some(work.row(at)) });
+    }
+    Ok(rows)
 }
 
 /// The cache key of a file's features. With [`Turn::Last`] it is the key of version 0.2.0.
@@ -225,9 +229,10 @@ fn of_samples(
             work.failure.is_none()
         });
         if offered < wanted.len() {
-            work.failure.get_or_insert(
-                read.map_or_else(FeaturesError::from, |()| FeaturesError::changed(source)),
-            );
+            work.failure.get_or_insert(match read {
+                Ok(()) => FeaturesError::changed(source),
+                Err(error) => error.into(),
+            });
         }
     })
 }
@@ -514,9 +519,12 @@ impl<'a, 'w> Extraction<'a, 'w> {
         let Loaded { id, network, .. } = self.backbone;
 
         let mut cache = FeatureCache::of_helpers(self.env, id).ok();
-        cache.take_if(|cache| {
-            !self.adopt_if_sound(cache, team, &offer_all) && cache.clear().is_err()
-        });
+        if let Some(earlier) = &mut cache
+            && !self.adopt_if_sound(earlier, team, &offer_all)
+            && earlier.clear().is_err()
+        {
+            cache = None;
+        }
         self.total = self.missing.len();
         if self.missing.is_empty() || self.is_cancelled() {
             return;
