@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::{default_choice::sized, error::FeaturesError, extraction::of_image_files};
 use crate::{
     data::{
-        BackboneId, FileHash, PHOTO_SIDE, TryWatch, counted, images_below, listed_names,
-        shorter_side, visit_images,
+        BackboneId, FileHash, ImageList, PHOTO_SIDE, TryWatch, counted, images_below, is_container,
+        listed_names, shorter_side, visit_images,
     },
     env::Env,
     spec::{feature_count, is_usable},
@@ -203,11 +203,16 @@ impl FeatureUpload {
             sized(backbone, own_side, listing.photos.len() as u32)
         };
         let files: Vec<_> = listing.photos.keys().take(MAX_UPLOAD_PHOTOS).copied().collect();
-        let mut visit = |take_file: &mut dyn FnMut(&[u8])| {
+        let mut visit = |offer: &mut dyn FnMut(&[u8]) -> bool| {
             // A file that cannot be read again counts as unusable below.
-            let _ = images_below(folder, &mut |_, file| file.into_iter().for_each(&mut *take_file));
+            if is_container(folder)
+                && let Ok(images) = ImageList::open(folder)
+            {
+                drop(images.read(&mut |_, file| file.ok().is_none_or(&mut *offer)));
+            }
         };
         let computed = of_image_files(env, &files, &backbone, &mut visit, watch)?;
+
         let mut records = Vec::new();
         let mut tags = Vec::new();
         for ((file, photo), features) in listing.photos.iter().zip(computed) {
@@ -222,6 +227,7 @@ impl FeatureUpload {
             records.extend(&features);
             tags.push(tag_of(file));
         }
+
         let remarks = listing.remarks(&classes.names);
         listing.withheld.truncate(MAX_WITHHELD);
         let header =
@@ -279,9 +285,12 @@ impl FeatureUpload {
     #[cfg(test)]
     pub(crate) fn made_up(backbone: &BackboneId, classes: &[String], photos: &[(u8, u8)]) -> Self {
         let record = |&(number, label): &(u8, u8)| {
-            let value = |at: usize| match at % classes.len() == usize::from(label) {
-                true => 100 + number % 100,
-                false => number.wrapping_mul(at as u8) % 50,
+            let value = |at: usize| {
+                if at % classes.len() == usize::from(label) {
+                    100 + number % 100
+                } else {
+                    number.wrapping_mul(at as u8) % 50
+                }
             };
             let features = (0..feature_count(backbone)).map(value);
             [number, label, 0, 0, 0, 0, label, 0].into_iter().chain(features).collect::<Vec<_>>()

@@ -44,7 +44,7 @@ impl HubFile {
         files.iter().map(describe).collect::<Vec<_>>().join(" and ")
     }
 
-    /// Its address on the hub or on a mirror.
+    /// The file's address on the hub or on a mirror.
     pub(super) fn address(&self, endpoint: &str, revision: &str) -> String {
         address(endpoint, self.repository, revision, self.name)
     }
@@ -62,8 +62,10 @@ pub(crate) fn blob_of(id: &BackboneId) -> BlobRef {
 /// The quantized file that peers send; `None` unless these are the default weights of a network with integer products.
 pub(crate) fn compact_blob(id: &BackboneId) -> Option<BlobRef> {
     let pretrained = pretrained_of(id);
-    let is_default = pretrained.weights.first()?.hash == id.hash();
-    let compact = pretrained.compact.as_ref().filter(|_| is_default)?;
+    if pretrained.weights.first()?.hash != id.hash() {
+        return None;
+    }
+    let compact = pretrained.compact.as_ref()?;
     Some(BlobRef { hash: Hash::from_hex(compact.hash)?, size: compact.size })
 }
 

@@ -39,7 +39,7 @@ const NAME_ITS_FOLDER: &str =
 pub struct Backbone {
     id: BackboneId,
     networks: Vec<Arc<FrozenNetwork>>,
-    /// The same weights, for [`Backbone::network`].
+    /// A copy of the ResNet-18 among the networks, for [`Backbone::network`].
     resnet: Option<ResNet>,
 }
 
@@ -107,7 +107,7 @@ impl Backbone {
         &self.networks
     }
 
-    /// As [`Backbone::features`], on all threads of a pool.
+    /// The features of decoded photos, computed on all threads of a pool.
     pub(crate) fn features_on(&self, pool: &Pool, id: &BackboneId, photos: &[&[u8]]) -> Vec<u8> {
         in_parts(pool, photos, |part| self.features(id, part))
     }
@@ -126,7 +126,9 @@ impl Backbone {
         let mut rows = vec![Vec::new(); photos.len()];
         for at in 0..self.networks.len() {
             let features = self.features_of_network(id, at, photos, fidelity);
-            rows.iter_mut().zip(features).for_each(|(row, features)| row.extend(features));
+            for (row, features) in rows.iter_mut().zip(features) {
+                row.extend(features);
+            }
         }
         rows.concat()
     }
@@ -167,9 +169,10 @@ pub(super) fn import(env: &Env, path: &Path) -> Result<BackboneId, FeaturesError
         |folder: &Path| ModelFolder::import(env, folder).map_err(|error| error.to_string());
     let own_folder =
         path.parent().filter(|folder| path.ends_with(WEIGHTS) && folder.join(CONFIG).is_file());
-    let imported = match path.is_dir() {
-        true => of_folder(path),
-        false => import_file(env, path).or_else(|reason| own_folder.map_or(Err(reason), of_folder)),
+    let imported = if path.is_dir() {
+        of_folder(path)
+    } else {
+        import_file(env, path).or_else(|reason| own_folder.map_or(Err(reason), of_folder))
     };
     imported.map_err(|reason| FeaturesError::File { path: path.to_owned(), reason })
 }
@@ -183,14 +186,15 @@ fn import_file(env: &Env, path: &Path) -> Result<BackboneId, String> {
         return Err(too_large());
     }
     memory::require(3 * length).map_err(|error| error.to_string())?;
+
     let mut bytes = Vec::new();
     let unreadable = |error: std::io::Error| {
-        let error = match error.kind() == std::io::ErrorKind::NotFound {
-            true if path.to_string_lossy().contains('+') => {
-                "at most two networks go side by side".to_owned()
-            }
-            true => "no network, file or folder has this name".to_owned(),
-            false => error.to_string(),
+        let error = if error.kind() != std::io::ErrorKind::NotFound {
+            error.to_string()
+        } else if path.to_string_lossy().contains('+') {
+            "at most two networks go side by side".to_owned()
+        } else {
+            "no network, file or folder has this name".to_owned()
         };
         let names =
             Vec::from_iter(Pretrained::ALL.iter().map(|pretrained| pretrained.name)).join(", ");
@@ -199,6 +203,7 @@ fn import_file(env: &Env, path: &Path) -> Result<BackboneId, String> {
     };
     let file = File::open(path).map_err(unreadable)?;
     file.take(length.max(BackboneId::MAX_BYTES)).read_to_end(&mut bytes).map_err(unreadable)?;
+
     let id = match description_in(&bytes) {
         Some(encoder) => id_of(&bytes, encoder, None),
         None if length > BackboneId::MAX_BYTES => return Err(too_large()),
@@ -291,6 +296,7 @@ fn recognize(bytes: &[u8]) -> Result<Pretrained, String> {
             || name.starts_with(&classifier)
             || name.ends_with(".num_batches_tracked")
     };
+
     let unused: Vec<_> = names.filter(|name| !is_expected(name)).collect();
     let Some(first) = unused.iter().min() else { return Ok(pretrained) };
     let first = excerpt(first);
@@ -317,13 +323,13 @@ fn copied_name(id: &BackboneId) -> String {
 
 /// The file of one network, if the cache has it.
 pub(crate) fn cached_file(env: &Env, id: &BackboneId) -> Option<Bytes> {
-    let copied = || {
-        models::read_verified(env, &models::model_path(env, &copied_name(id)).ok()?, blob_of(id))
-    };
-    models::kept_model(env, blob_of(id)).or_else(copied)
+    if let Some(file) = models::kept_model(env, blob_of(id)) {
+        return Some(file);
+    }
+    models::read_verified(env, &models::model_path(env, &copied_name(id)).ok()?, blob_of(id))
 }
 
-/// That file, or else its compact form.
+/// The file of one network or else its compact form, if the cache has either.
 fn loadable_file(env: &Env, id: &BackboneId) -> Option<Bytes> {
     cached_file(env, id).or_else(|| models::kept_model(env, compact_blob(id)?))
 }
@@ -334,7 +340,7 @@ fn is_loadable(env: &Env, id: &BackboneId) -> bool {
         || loadable_file(env, id).is_some()
 }
 
-/// As [`loadable_file`], with advice if it is missing. A model also finds it in the cache of its job.
+/// The file of one network in either form, or advice if it is missing. A model also finds it in the cache of its job.
 pub(crate) fn weights_file(env: &Env, id: &BackboneId) -> Result<Bytes, FeaturesError> {
     let by_hash = |blob: BlobRef| models::kept_by_job(env, &blob.hash.to_string(), blob);
     loadable_file(env, id)
@@ -365,39 +371,35 @@ fn shown_place(env: &Env, name: String) -> String {
 
 /// The address on the hub and the place in the cache of each published file that is missing.
 pub(crate) fn manual_downloads(env: &Env, id: &BackboneId) -> Vec<(String, String)> {
-    let download = |id: &BackboneId| {
-        HubFile::of(id)
-            .map(|file| (file.address(HUB, file.revision), shown_place(env, copied_name(id))))
-    };
-    missing_networks(env, id).iter().filter_map(download).collect()
+    let mut downloads = Vec::new();
+    for id in missing_networks(env, id) {
+        if let Some(file) = HubFile::of(&id) {
+            downloads.push((file.address(HUB, file.revision), shown_place(env, copied_name(&id))));
+        }
+    }
+    downloads
 }
 
 fn missing(env: &Env, id: &BackboneId) -> FeaturesError {
-    let copy = |id: &BackboneId| {
-        if id.encoder().is_some() {
-            let name = origin_of(id).map_or_else(
-                || {
-                    text_description(id)
-                        .map_or(pretrained_of(id).title, |text| text.family.title())
-                        .to_owned()
-                },
-                |origin| origin.repository().to_owned(),
-            );
-            return format!(
-                "{} ({name}, {}) from a machine that has it",
-                shown_place(env, id.hash().to_owned()),
-                megabytes(id.size())
-            );
-        }
-
-        let (what, place) = manual_downloads(env, id).pop().unwrap_or_else(|| {
-            (
-                "the file that --features named for the training".to_owned(),
-                shown_place(env, id.hash().to_owned()),
-            )
-        });
-        format!("{what} ({}) to {place}", megabytes(id.size()))
-    };
-    let copies: Vec<String> = missing_networks(env, id).iter().map(copy).collect();
+    let copies = Vec::from_iter(missing_networks(env, id).iter().map(|id| what_to_copy(env, id)));
     FeaturesError::Missing { id: id.clone(), advice: format!("copy {}", copies.join(" and ")) }
+}
+
+fn what_to_copy(env: &Env, id: &BackboneId) -> String {
+    let size = megabytes(id.size());
+    let place = shown_place(env, id.hash().to_owned());
+    if id.encoder().is_some() {
+        let origin = origin_of(id);
+        let name = match (&origin, text_description(id)) {
+            (Some(origin), _) => origin.repository(),
+            (None, Some(text)) => text.family.title(),
+            (None, None) => pretrained_of(id).title,
+        };
+        return format!("{place} ({name}, {size}) from a machine that has it");
+    }
+
+    match manual_downloads(env, id).pop() {
+        Some((address, place)) => format!("{address} ({size}) to {place}"),
+        None => format!("the file that --features named for the training ({size}) to {place}"),
+    }
 }

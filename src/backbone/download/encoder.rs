@@ -3,6 +3,7 @@
 //! Rule: all that can be checked of the network without its weights is checked before the user is asked.
 
 use std::{
+    fmt::Display,
     fs::File,
     io::{self, Read as _},
     ops::Range,
@@ -11,7 +12,7 @@ use std::{
 use sha2::{Digest as _, Sha256};
 
 use super::{
-    failure::{HubError, Progress},
+    failure::{HubError, OnProgress},
     hub::Hub,
     repository::Repository,
     request::Part,
@@ -76,7 +77,7 @@ impl<'a> EncoderDownload<'a> {
         hub: &Hub,
         name: &'a HubName,
         expected: Option<&'a BackboneId>,
-        watch: &mut dyn FnMut(Progress),
+        watch: &mut OnProgress<'_>,
     ) -> Result<Self, HubError> {
         let mut repository = Repository::new(hub, name, watch);
         if expected.is_some() && repository.read(CONFIG, &Part::From(0))?.is_none() {
@@ -86,6 +87,7 @@ impl<'a> EncoderDownload<'a> {
             None if file == CONFIG && !repository.is_known => Err(HubError::NotFound(hub.host()?)),
             reply => Ok(reply.map(|reply| reply.bytes)),
         })?;
+
         let mut size = None;
         let mut sha256 = None;
         let index = TensorIndex::read::<HubError>(&config, |range| {
@@ -107,11 +109,12 @@ impl<'a> EncoderDownload<'a> {
             ))
             .into());
         }
+
         // Some mirrors state no hash beside a part of a file.
         if sha256.is_none() && expected.is_none() {
             sha256 = repository.read_optional(WEIGHTS, &Part::Head)?.and_then(|reply| reply.sha256);
         }
-        let licence = repository.licence();
+        let licence = repository.licence()?;
         Ok(Self {
             name,
             expected,
@@ -142,20 +145,21 @@ impl<'a> EncoderDownload<'a> {
         &self,
         env: &Env,
         hub: &Hub,
-        watch: &mut dyn FnMut(Progress),
+        watch: &mut OnProgress<'_>,
     ) -> Result<(), HubError> {
         let range = self.range();
-        let key = blake3::hash(format!("{} {:?} {range:?}", self.origin, self.sha256).as_bytes());
-        let partial = model_path(env, &key.to_hex()).and_then(|target| {
-            PartialFile::claim(&target, hub.sleep, || watch(Progress::OtherProcess))
-        });
-        let mut partial = partial.map_err(ImportError::Cache)?;
+        let key =
+            blake3::hash(partial_key(&self.origin, self.sha256.as_deref(), &range).as_bytes());
+        let target = model_path(env, &key.to_hex()).map_err(ImportError::Cache)?;
+        let mut partial = PartialFile::claim(hub, &target, watch)?;
+
         // Another process may have finished meanwhile, or the commit has been asked for under another name.
         if let Some(id) = self.expected.cloned().or_else(|| pinned(env, &self.origin.to_string()))
             && missing_networks(env, &id).is_empty()
         {
             return Ok(pin(env, &self.name.to_string(), &id)?);
         }
+
         self.index.check_memory()?;
         let wanted = Wanted {
             repository: self.origin.repository(),
@@ -164,8 +168,8 @@ impl<'a> EncoderDownload<'a> {
             size: self.index.file_len(),
             range,
         };
-        let file = Transfer::new(&hub.environment, &wanted, &mut partial, watch)
-            .run(hub.sleep, |partial| self.verify(partial.rewound()?))?;
+        let file = Transfer::new(hub, &wanted, &mut partial, watch)
+            .run(|partial| self.verify(partial.rewound()?))?;
         // The download makes room for its result. After a failure of this machine, it serves the next attempt.
         if !file.as_ref().is_err_and(ImportError::is_local) {
             partial.clear().map_err(ImportError::Cache)?;
@@ -188,6 +192,16 @@ impl<'a> EncoderDownload<'a> {
     }
 }
 
+/// The text whose hash names a partial file. It must not change, or interrupted downloads start again.
+pub(super) fn partial_key(
+    origin: impl Display,
+    sha256: Option<&str>,
+    range: &Range<u64>,
+) -> String {
+    let sha256 = sha256.map_or("None".to_owned(), |digits| format!("Some(\"{digits}\")"));
+    format!("{origin} {sha256} {}..{}", range.start, range.end)
+}
+
 fn is_expected(file: &QuantizedFile, expected: Option<&BackboneId>) -> bool {
     expected.is_none_or(|id| id.hash() == file.id(None).hash())
 }
@@ -199,7 +213,8 @@ fn keep(
     origin: &HubName,
 ) -> Result<(), ImportError> {
     let id = file.keep(env, Some(origin))?;
-    [origin, name].iter().try_for_each(|name| pin(env, &name.to_string(), &id))
+    pin(env, &origin.to_string(), &id)?;
+    pin(env, &name.to_string(), &id)
 }
 
 fn sha256_of(mut file: &File) -> io::Result<String> {

@@ -6,6 +6,7 @@ use url::Url;
 
 use crate::{
     backbone::encoders::error::ImportError,
+    env::Cancelled,
     text::{duration, shown},
 };
 
@@ -24,6 +25,9 @@ pub(crate) enum Progress {
     /// A request failed, and the next one follows after `wait`.
     Retry { why: String, wait: Duration },
 }
+
+/// Receives the news of a download. Its error ends the download.
+pub(crate) type OnProgress<'a> = dyn FnMut(Progress) -> Result<(), Cancelled> + 'a;
 
 /// Why a request or a whole download failed.
 #[derive(Debug, thiserror::Error)]
@@ -56,6 +60,8 @@ pub(crate) enum DownloadError {
     Redirects,
     #[error("it cannot be cached: {0}")]
     Disk(#[from] io::Error),
+    #[error(transparent)]
+    Cancelled(#[from] Cancelled),
 }
 
 fn advice(code: u16, wait: Option<Duration>) -> String {
@@ -105,9 +111,10 @@ impl DownloadError {
     /// The error of reading an answer's body.
     pub(super) fn of_body(error: &io::Error) -> Self {
         let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
-        Self::Broken(match matches!(inner, Some(ureq::Error::Timeout(_))) {
-            true => "timeout: the server stopped sending".to_owned(),
-            false => format!("the connection broke: {}", shown(&error.to_string())),
+        Self::Broken(if matches!(inner, Some(ureq::Error::Timeout(_))) {
+            "timeout: the server stopped sending".to_owned()
+        } else {
+            format!("the connection broke: {}", shown(&error.to_string()))
         })
     }
 }
@@ -127,6 +134,8 @@ pub(crate) enum HubError {
     Download(DownloadError),
     #[error(transparent)]
     Import(#[from] ImportError),
+    #[error(transparent)]
+    Cancelled(Cancelled),
 }
 
 impl From<DownloadError> for HubError {
@@ -143,6 +152,8 @@ impl HubError {
     fn of_public_file(error: DownloadError) -> Self {
         if let DownloadError::Disk(error) = error {
             ImportError::Cache(error).into()
+        } else if let DownloadError::Cancelled(cancelled) = error {
+            Self::Cancelled(cancelled)
         } else {
             Self::Download(error)
         }
@@ -159,7 +170,7 @@ pub(crate) enum FetchError {
     #[error("{0}")]
     Shortage(String),
     #[error(transparent)]
-    Cancelled(#[from] crate::env::Cancelled),
+    Cancelled(#[from] Cancelled),
 }
 
 impl From<String> for FetchError {
@@ -170,9 +181,12 @@ impl From<String> for FetchError {
 
 impl From<HubError> for FetchError {
     fn from(error: HubError) -> Self {
-        match matches!(&error, HubError::Import(error) if error.is_shortage()) {
-            true => Self::Shortage(error.to_string()),
-            false => Self::Unavailable(error.to_string()),
+        if let HubError::Cancelled(cancelled) = error {
+            Self::Cancelled(cancelled)
+        } else if matches!(&error, HubError::Import(error) if error.is_shortage()) {
+            Self::Shortage(error.to_string())
+        } else {
+            Self::Unavailable(error.to_string())
         }
     }
 }

@@ -11,19 +11,19 @@ use ffp2p_proto::Hash;
 
 use super::{
     environment::Environment,
-    failure::{self, DownloadError, Progress},
+    failure::{self, DownloadError, OnProgress},
     transfer::{PartialFile, Transfer, Wanted},
 };
 use crate::{
     backbone::{encoders::tensor_index::WEIGHTS, hub_file::HubFile, weights::missing_networks},
     cache::models,
     data::BackboneId,
-    env::Env,
+    env::{Cancelled, Env},
     events::report_parts::Download,
     spec::{HubName, origin_of},
 };
 
-/// The megabytes that are downloaded of the documented encoders. Those of others are known only to the hub.
+/// The megabytes that are downloaded of the documented encoders. Only the hub knows the size of others.
 const MEGABYTES: [(&str, u64); 6] = [
     ("google/siglip-base-patch16-224", 372),
     ("google/vit-base-patch16-224", 346),
@@ -38,12 +38,16 @@ pub(crate) struct Hub {
     pub(super) env: Env,
     pub(super) environment: Environment,
     /// Tests do not wait.
-    pub(super) sleep: fn(Duration),
+    pub(super) sleep: fn(&Env, Duration) -> Result<(), Cancelled>,
 }
 
 impl Hub {
     pub(crate) fn of(env: &Env) -> Self {
-        Self { env: env.clone(), environment: Environment::of_process(), sleep: std::thread::sleep }
+        Self { env: env.clone(), environment: Environment::of_process(), sleep: Env::sleep }
+    }
+
+    pub(super) fn wait(&self, duration: Duration) -> Result<(), Cancelled> {
+        (self.sleep)(&self.env, duration)
     }
 
     /// The endpoint's host and port, without any password.
@@ -61,7 +65,7 @@ impl Hub {
         Some(self.environment.cache()?.join(format!("models--{}", repository.replace('/', "--"))))
     }
 
-    /// Where they keep this revision, and the name with its commit.
+    /// Where the hub's clients keep this revision, and the name with its commit.
     pub(super) fn client_snapshot(&self, name: &HubName) -> Option<(PathBuf, HubName)> {
         let folder = self.client_folder(name.repository())?;
         let commit = std::fs::read_to_string(folder.join("refs").join(name.revision()));
@@ -78,18 +82,20 @@ impl Hub {
         (!is_here).then(|| Download { name: name.repository().to_owned(), bytes })
     }
 
-    /// The same for the networks of a backbone that the cache lacks.
+    /// The downloads of the networks of a backbone that the cache lacks.
     pub(crate) fn downloads_for(&self, id: &BackboneId) -> Vec<Download> {
-        let download = |network: &BackboneId| {
-            let name = match (origin_of(network), HubFile::of(network)) {
-                (Some(origin), _) => return self.download_of(&origin),
-                (None, Some(file)) if self.cached_by_client(&file).is_some() => return None,
-                (None, Some(file)) => file.repository,
-                (None, None) => network.hash(),
-            };
-            Some(Download { name: name.to_owned(), bytes: Some(network.size()) })
+        let missing = missing_networks(&self.env, id);
+        missing.iter().filter_map(|network| self.download_of_network(network)).collect()
+    }
+
+    fn download_of_network(&self, network: &BackboneId) -> Option<Download> {
+        let name = match (origin_of(network), HubFile::of(network)) {
+            (Some(origin), _) => return self.download_of(&origin),
+            (None, Some(file)) if self.cached_by_client(&file).is_some() => return None,
+            (None, Some(file)) => file.repository,
+            (None, None) => network.hash(),
         };
-        missing_networks(&self.env, id).iter().filter_map(download).collect()
+        Some(Download { name: name.to_owned(), bytes: Some(network.size()) })
     }
 
     /// The file, if one of the hub's own clients has downloaded it.
@@ -105,7 +111,7 @@ impl Hub {
     pub(crate) fn download(
         &self,
         file: &HubFile,
-        watch: &mut dyn FnMut(Progress),
+        watch: &mut OnProgress<'_>,
     ) -> Result<(), DownloadError> {
         let target = models::model_path(&self.env, &file.blob.hash.to_string())?;
         self.download_to(
@@ -122,10 +128,9 @@ impl Hub {
         file: &HubFile,
         target: &Path,
         keep: impl FnOnce(&[u8]) -> io::Result<()>,
-        watch: &mut dyn FnMut(Progress),
+        watch: &mut OnProgress<'_>,
     ) -> Result<(), DownloadError> {
-        let waiting = || watch(Progress::OtherProcess);
-        let mut partial = PartialFile::claim(target, self.sleep, waiting)?;
+        let mut partial = PartialFile::claim(self, target, watch)?;
         if models::read_verified(&self.env, target, file.blob).is_none() {
             let HubFile { repository, revision, name, blob, .. } = *file;
             let wanted =
@@ -133,8 +138,7 @@ impl Hub {
             let verify = |partial: &mut PartialFile| {
                 Ok(Some(partial.read(blob.size)?).filter(|bytes| Hash::of(bytes) == blob.hash))
             };
-            let bytes = Transfer::new(&self.environment, &wanted, &mut partial, watch)
-                .run(self.sleep, verify)?;
+            let bytes = Transfer::new(self, &wanted, &mut partial, watch).run(verify)?;
             // The disk may lack room for both files.
             partial.clear()?;
             keep(&bytes)?;

@@ -8,7 +8,7 @@ use std::{
 use url::Url;
 
 use super::{
-    failure::{DownloadError, Progress},
+    failure::{DownloadError, OnProgress, Progress},
     hub::Hub,
     request::{self, Part},
     transfer::FALLBACK_REVISION,
@@ -25,7 +25,7 @@ const MAX_RETRIES: u32 = 2;
 
 pub(super) struct Reply {
     pub(super) bytes: Vec<u8>,
-    /// Of the whole file, if the server states them.
+    /// The length and the hash of the whole file, if the server states them.
     pub(super) size: Option<u64>,
     pub(super) sha256: Option<String>,
 }
@@ -38,13 +38,13 @@ pub(super) struct Repository<'a> {
     /// The first commit that the server has named.
     commit: Option<HubName>,
     token: Option<String>,
-    watch: &'a mut dyn FnMut(Progress),
+    watch: &'a mut OnProgress<'a>,
     /// Whether the hub has said that only a file is missing.
     pub(super) is_known: bool,
 }
 
 impl<'a> Repository<'a> {
-    pub(super) fn new(hub: &'a Hub, name: &HubName, watch: &'a mut dyn FnMut(Progress)) -> Self {
+    pub(super) fn new(hub: &'a Hub, name: &HubName, watch: &'a mut OnProgress<'a>) -> Self {
         Self {
             hub,
             name: name.clone(),
@@ -61,7 +61,7 @@ impl<'a> Repository<'a> {
         FALLBACK_REVISION.clone_into(&mut self.asked_revision);
     }
 
-    /// Its name, with the commit if that is known.
+    /// The repository's name, with the commit if that is known.
     pub(super) fn origin(&self) -> &HubName {
         self.commit.as_ref().unwrap_or(&self.name)
     }
@@ -84,10 +84,15 @@ impl<'a> Repository<'a> {
                 }
                 Err(error) => error,
             };
-            let wait = error.pause(Duration::from_secs(1 << retries));
-            let Some(wait) = wait.filter(|_| retries < MAX_RETRIES) else { return Err(error) };
-            (self.watch)(Progress::Retry { why: error.to_string(), wait });
-            (self.hub.sleep)(wait);
+
+            if retries >= MAX_RETRIES {
+                return Err(error);
+            }
+            let Some(wait) = error.pause(Duration::from_secs(1 << retries)) else {
+                return Err(error);
+            };
+            (self.watch)(Progress::Retry { why: error.to_string(), wait })?;
+            self.hub.wait(wait)?;
             retries += 1;
         }
     }
@@ -109,6 +114,7 @@ impl<'a> Repository<'a> {
                 "the repository has just changed; try again".to_owned(),
             ));
         }
+
         let range = match part {
             Part::Head => 0..0,
             Part::From(start) => *start..start + MAX_JSON_BYTES,
@@ -125,7 +131,7 @@ impl<'a> Repository<'a> {
         Ok(Reply { bytes, size: answer.size, sha256: answer.sha256 })
     }
 
-    /// As [`Self::read`], and `None` also if a mirror does not allow such a request.
+    /// `None` if there is no such file, or if a mirror does not allow such a request.
     pub(super) fn read_optional(
         &mut self,
         file: &str,
@@ -137,14 +143,15 @@ impl<'a> Repository<'a> {
         }
     }
 
-    /// What its model card says of the licence. An unreadable card is no reason to do without the network.
-    pub(super) fn licence(&mut self) -> String {
+    /// What the model card says of the licence. An unreadable card is no reason to do without the network.
+    pub(super) fn licence(&mut self) -> Result<String, DownloadError> {
         match self.read("README.md", &Part::From(0)) {
             Ok(card) => {
                 let name = card.and_then(|card| licence_in(&String::from_utf8_lossy(&card.bytes)));
-                format!("{} licence", name.as_deref().unwrap_or("no stated"))
+                Ok(format!("{} licence", name.as_deref().unwrap_or("no stated")))
             }
-            Err(error) => format!("licence unknown: {error}"),
+            Err(error @ DownloadError::Cancelled(_)) => Err(error),
+            Err(error) => Ok(format!("licence unknown: {error}")),
         }
     }
 }

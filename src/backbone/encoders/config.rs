@@ -1,4 +1,4 @@
-//! Reads the description of an encoder from `config.json` and from its image processor's settings.
+//! Reads the description of an encoder from `config.json`, and from its image processor's settings or its tokenizer.
 
 use serde::{Deserialize as _, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -53,6 +53,14 @@ impl Config {
         Ok(Self::Image(config))
     }
 
+    /// The text that stands for this configuration in the cache's keys. It must not change.
+    pub(super) fn key(&self) -> String {
+        match self {
+            Self::Image(image) => image.key(),
+            Self::Text(text) => text.key(),
+        }
+    }
+
     pub(crate) fn title(&self) -> &'static str {
         match self {
             Self::Image(image) => image.encoder.family.title(),
@@ -82,6 +90,23 @@ impl Config {
 }
 
 impl ImageConfig {
+    fn key(&self) -> String {
+        let Encoder { width, depth, heads, mlp_width, epsilon, patch, grid, side, .. } =
+            self.encoder;
+        let Encoder { family, means, deviations, has_pooling_head, .. } = self.encoder;
+        let family = match family {
+            Family::Dinov2 => "Dinov2",
+            Family::Vit => "Vit",
+            Family::Siglip => "Siglip",
+        };
+        format!(
+            "Image(ImageConfig {{ encoder: Encoder {{ family: {family}, width: {width}, depth: {depth}, heads: {heads}, \
+             mlp_width: {mlp_width}, epsilon: {epsilon:?}, patch: {patch}, grid: {grid}, side: {side}, means: {means:?}, \
+             deviations: {deviations:?}, has_pooling_head: {has_pooling_head} }}, has_qkv_bias: {} }})",
+            self.has_qkv_bias
+        )
+    }
+
     fn from_json(file: &Value) -> Result<Self, ImportError> {
         let (family, config) = match file["model_type"].as_str() {
             Some("dinov2") => (Family::Dinov2, file),
@@ -118,9 +143,10 @@ impl ImageConfig {
         let encoder = &mut self.encoder;
         let crops = field(settings, "do_center_crop", !settings["crop_size"].is_null())?;
         encoder.side = side(settings, if crops { "crop_size" } else { "size" }, encoder.side)?;
-        let rescale_factor = match field(settings, "do_rescale", true)? {
-            true => field(settings, "rescale_factor", 1.0 / 255.0)?,
-            false => 1.0,
+        let rescale_factor = if field(settings, "do_rescale", true)? {
+            field(settings, "rescale_factor", 1.0 / 255.0)?
+        } else {
+            1.0
         };
         let normalizes = field(settings, "do_normalize", true)?;
         let by_colour = |name: &str, without: f64| {
@@ -155,18 +181,18 @@ fn side(config: &Value, name: &str, default: u16) -> Result<u16, ImportError> {
         return Ok(default);
     }
     let forms = [value, &value["shortest_edge"], &value["height"], &value[0]];
-    let is_square = value["height"] == value["width"] && value[0] == value[1];
-    let side = forms.into_iter().find_map(Value::as_u64).filter(|_| is_square);
+    if value["height"] != value["width"] || value[0] != value[1] {
+        return Err(unsupported(config, name));
+    }
+    let side = forms.into_iter().find_map(Value::as_u64);
     side.and_then(|side| side.try_into().ok()).ok_or_else(|| unsupported(config, name))
 }
-
-// FOLDED: Reads and checks single fields of `config.json`, for every kind of encoder.
 
 /// The approximations by tanh are within 0.0005 of GELU, far below the error of quantization.
 const GELUS: [&str; 5] = ["gelu", "gelu_python", "gelu_pytorch_tanh", "gelu_new", "gelu_fast"];
 
 /// Refuses the options that change the mathematics.
-pub(super) fn check_options(config: &Value) -> Result<(), ImportError> {
+fn check_options(config: &Value) -> Result<(), ImportError> {
     if !config["auto_map"].is_null() {
         return Err(ImportError::Unsupported(
             "its auto_map asks for remote code, which ffp2p never runs".to_owned(),
@@ -189,22 +215,16 @@ pub(super) fn check_options(config: &Value) -> Result<(), ImportError> {
     wrong.map_or(Ok(()), |(name, _)| Err(unsupported(config, name)))
 }
 
-pub(super) fn unsupported(config: &Value, name: &str) -> ImportError {
+fn unsupported(config: &Value, name: &str) -> ImportError {
     ImportError::Unsupported(format!("its {name} is {}", excerpt(&config[name])))
 }
 
-pub(super) fn field<T: DeserializeOwned>(
-    config: &Value,
-    name: &str,
-    default: T,
-) -> Result<T, ImportError> {
+fn field<T: DeserializeOwned>(config: &Value, name: &str, default: T) -> Result<T, ImportError> {
     if config[name].is_null() {
         return Ok(default);
     }
     T::deserialize(&config[name]).map_err(|_| unsupported(config, name))
 }
-
-// FOLDED: Reads the description of a text encoder from `config.json` and `tokenizer.json`.
 
 /// A description within the bounds, and a tokenizer that fits it.
 #[derive(Clone, Debug)]
@@ -215,7 +235,37 @@ pub(crate) struct TextConfig {
 }
 
 impl TextConfig {
-    pub(super) fn from_json(
+    fn key(&self) -> String {
+        let TextDescription {
+            family,
+            width,
+            depth,
+            heads,
+            mlp_width,
+            epsilon,
+            vocabulary,
+            positions,
+            first_position,
+            token_types,
+            start_token,
+            end_token,
+        } = self.description;
+        let family = match family {
+            TextFamily::Bert => "Bert",
+            TextFamily::Distilbert => "Distilbert",
+            TextFamily::Roberta => "Roberta",
+            TextFamily::XlmRoberta => "XlmRoberta",
+        };
+        format!(
+            "Text(TextConfig {{ description: TextDescription {{ family: {family}, width: {width}, depth: {depth}, \
+             heads: {heads}, mlp_width: {mlp_width}, epsilon: {epsilon:?}, vocabulary: {vocabulary}, \
+             positions: {positions}, first_position: {first_position}, token_types: {token_types}, \
+             start_token: {start_token}, end_token: {end_token} }}, tokenizer: {:?} }})",
+            self.tokenizer
+        )
+    }
+
+    fn from_json(
         family: TextFamily,
         config: &Value,
         tokenizer: &[u8],
@@ -270,6 +320,33 @@ mod tests {
         };
         let Config::Image(image) = Config::read::<ImportError>(file)? else { panic!("{config}") };
         Ok(image.encoder)
+    }
+
+    #[test]
+    fn the_keys_are_those_of_released_versions() {
+        let encoder = json!({
+            "family": "vit", "width": 8, "depth": 1, "heads": 2, "mlp_width": 32, "epsilon": 1e-6, "patch": 16, "grid": 14,
+            "side": 224, "means": [0.5, 0.25, 0], "deviations": [1, 2, 3], "has_pooling_head": false,
+        });
+        let encoder = Encoder::deserialize(encoder).unwrap();
+        assert_eq!(
+            Config::Image(ImageConfig { encoder, has_qkv_bias: true }).key(),
+            "Image(ImageConfig { encoder: Encoder { family: Vit, width: 8, depth: 1, heads: 2, mlp_width: 32, \
+             epsilon: 1e-6, patch: 16, grid: 14, side: 224, means: [0.5, 0.25, 0.0], deviations: [1.0, 2.0, 3.0], \
+             has_pooling_head: false }, has_qkv_bias: true })"
+        );
+
+        let description = json!({
+            "family": "xlm-roberta", "width": 8, "depth": 1, "heads": 2, "mlp_width": 32, "epsilon": 1e-12, "vocabulary": 99,
+            "positions": 64, "first_position": 3, "token_types": 4, "start_token": 5, "end_token": 6,
+        });
+        let description = TextDescription::deserialize(description).unwrap();
+        assert_eq!(
+            Config::Text(TextConfig { description, tokenizer: "\"é\"\n".to_owned() }).key(),
+            "Text(TextConfig { description: TextDescription { family: XlmRoberta, width: 8, depth: 1, heads: 2, \
+             mlp_width: 32, epsilon: 1e-12, vocabulary: 99, positions: 64, first_position: 3, token_types: 4, \
+             start_token: 5, end_token: 6 }, tokenizer: \"\\\"é\\\"\\n\" })"
+        );
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What the cache, the team and its audits need of a network, whether it reads photos or texts.
+//! What the cache, the team and its audits need of a network, whether it reads photos or texts, and how fast it runs.
 
 use std::{
     sync::Arc,
@@ -159,12 +159,15 @@ impl PieceFormat {
     /// How many of these inputs fill a piece; `None` if all leave room.
     pub(super) fn fitting(self, inputs: &[&[u8]]) -> Option<usize> {
         let mut len = 0;
-        let is_last = |(count, input): &(usize, &&[u8])| {
+        for (count, input) in (1..).zip(inputs) {
             len += input.len();
-            len >= self.full_len
-                || matches!(self.layout, Layout::Jpeg { count: most } if *count >= most)
-        };
-        (1..).zip(inputs).find(is_last).map(|(count, _)| count)
+            if len >= self.full_len
+                || matches!(self.layout, Layout::Jpeg { count: most } if count >= most)
+            {
+                return Some(count);
+            }
+        }
+        None
     }
 
     /// Whether a piece can have this size.
@@ -182,8 +185,6 @@ impl PieceFormat {
         }
     }
 }
-
-// FOLDED: Measures how fast a machine computes features.
 
 /// Long enough to include CPU throttling and the load of other programs.
 const TIMED: Duration = Duration::from_millis(400);
@@ -212,7 +213,7 @@ impl Backbone {
         self.time_features(pool, id, Duration::ZERO)
     }
 
-    /// The same from more rounds, for `--time`.
+    /// Seconds for the features of each of many photos, from several rounds, for `--time`.
     pub(crate) fn steady_seconds_per_photo(&self, pool: &Pool, id: &BackboneId) -> f64 {
         self.time_features(pool, id, TIMED)
     }

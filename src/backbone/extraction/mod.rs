@@ -16,7 +16,8 @@ use std::{collections::BTreeMap, mem};
 use self::{
     extractor::Extractor,
     own_cache::OwnCache,
-    shared::{SharedWork, keyed_rows},
+    round::Round,
+    shared::{HelperCache, SharedWork, keyed_rows},
     team::Team,
 };
 use super::{error::FeaturesError, loaded_networks::feature_threads, weights::Backbone};
@@ -29,16 +30,15 @@ use crate::{
         BackboneId, Data, FileHash, Source, StoredRows, Tones, TryWatch, Turn, Watch, cache_size,
         disk_room, memory, photo,
     },
-    env::Env,
+    env::{Cancelled, Env},
     ff::Workers as _,
     spec::feature_bytes,
     system::{activity::Working, control::CONTROL_POLL, pool::Pool},
 };
-use round::Round;
-use shared::HelperCache;
 
 /// The memory that keeping track of a photo takes.
 const PHOTO_BYTES: u64 = 330;
+
 /// Replaces each image of a set with its features. `source` is where the set was read; without it, or for sets that
 /// are not image files, the set's own pixels are enlarged. `watch` receives the images done, and their total.
 ///
@@ -56,12 +56,12 @@ pub fn extract(
     })
 }
 
-/// As [`extract`], with a choice of when photos get their Exif orientation, and of a team that helps.
+/// Replaces each image of a set with its features. `turn` says when photos get their Exif orientation.
 pub(crate) fn extract_with(
     env: &Env,
     images: Data,
     source: Option<&Source>,
-    backbone: &BackboneId,
+    id: &BackboneId,
     turn: Turn,
     help: Option<&Team>,
     watch: &mut TryWatch<'_>,
@@ -69,7 +69,7 @@ pub(crate) fn extract_with(
     if !images.are_images() {
         return Err(FeaturesError::NotImages);
     }
-    let id = backbone;
+
     let network = Extractor::Photos(Backbone::cached_in(env, id)?);
     let backbone = Loaded { id, network: &network, help };
     let images = if matches!(source, Some(Source::Folder { .. })) {
@@ -77,20 +77,14 @@ pub(crate) fn extract_with(
     } else {
         images.without_originals()
     };
-    let features = of_samples(
-        env,
-        &images,
-        &Vec::from_iter(0..images.sample_count()),
-        source,
-        backbone,
-        turn,
-        watch,
-    )?;
+
+    let samples = Vec::from_iter(0..images.sample_count());
+    let features = of_samples(env, &images, &samples, source, backbone, turn, watch)?;
     Ok(images.with_features(id.clone(), &features))
 }
 
-/// Passes image files to its argument.
-pub(super) type Visit<'a> = dyn FnMut(&mut dyn FnMut(&[u8])) + 'a;
+/// Passes image files to its argument, until that returns false.
+pub(super) type Visit<'a> = dyn FnMut(&mut dyn FnMut(&[u8]) -> bool) + 'a;
 
 /// The features of each of `files`, or `None` if it is no usable image. `visit` is called if the cache lacks any.
 pub(super) fn of_image_files(
@@ -110,15 +104,22 @@ pub(super) fn of_image_files(
     let mut work =
         Extraction::new(env, &Vec::from_iter(files.iter().map(key)), backbone, &prepare, watch)?;
     if !work.missing.is_empty() {
-        visit(&mut |file| work.offer(key(blake3::hash(file).as_bytes()), file));
+        visit(&mut |file| {
+            work.offer(key(blake3::hash(file).as_bytes()), file);
+            !work.is_cancelled()
+        });
         work.flush();
     }
     work.check()?;
-    let row = |(at, file)| (!work.missing.contains_key(&key(file))).then(|| work.row(at));
-    Ok(files.iter().enumerate().map(row).collect())
+
+    let mut rows = Vec::new();
+    for (at, file) in files.iter().enumerate() {
+        rows.push(if work.missing.contains_key(&key(file)) { None } else { Some(work.row(at)) });
+    }
+    Ok(rows)
 }
 
-/// The cache key of a file's features. Those of [`Turn::Last`] are the keys of version 0.2.0.
+/// The cache key of a file's features. With [`Turn::Last`] it is the key of version 0.2.0.
 /// Unusual tones change only its second half, so that the first finds all keys of a file.
 fn file_key(file: &FileHash, tones: Tones, turn: Turn) -> FileHash {
     let suffix: &[u8] = if turn == Turn::Last { b"" } else { b"upright" };
@@ -200,12 +201,14 @@ fn of_samples(
 ) -> Result<StoredRows, FeaturesError> {
     // Without turned files both orders give the same features, and older caches serve as they are.
     let [own, other] =
-        match backbone.id.side().is_some() || turn == Turn::First && images.has_turned_files() {
-            true => [Turn::First, Turn::Last],
-            false => [Turn::Last, Turn::First],
+        if backbone.id.side().is_some() || (turn == Turn::First && images.has_turned_files()) {
+            [Turn::First, Turn::Last]
+        } else {
+            [Turn::Last, Turn::First]
         };
     let frame =
         backbone.id.frame().turned(if images.has_turned_files() { own } else { Turn::First });
+
     let key = |sample, turn| sample_key(images, sample, turn);
     let keys = Vec::from_iter(samples.iter().map(|sample| key(*sample, own)));
     let mut work = Extraction::new(env, &keys, backbone, &|photo| Some(photo.to_vec()), watch)?;
@@ -213,7 +216,8 @@ fn of_samples(
         let upright = samples.iter().filter(|sample| !images.is_turned(**sample));
         work.adopt_twins(upright.map(|sample| (key(*sample, other), key(*sample, own))).collect());
     }
-    let offer_all = |work: &mut Extraction<'_, '_>| {
+
+    work.complete(|work| {
         if work.failure.is_some() {
             return;
         }
@@ -225,12 +229,12 @@ fn of_samples(
             work.failure.is_none()
         });
         if offered < wanted.len() {
-            work.failure.get_or_insert(
-                read.map_or_else(FeaturesError::from, |()| FeaturesError::changed(source)),
-            );
+            work.failure.get_or_insert(match read {
+                Ok(()) => FeaturesError::changed(source),
+                Err(error) => error.into(),
+            });
         }
-    };
-    work.complete(offer_all)
+    })
 }
 
 /// The kind of features, the network that computes them, and the machines that help.
@@ -245,7 +249,7 @@ struct Loaded<'a> {
 type Prepare<'a> = dyn Fn(&[u8]) -> Option<Vec<u8>> + Sync + 'a;
 
 struct Extraction<'a, 'w> {
-    env: Env,
+    env: &'a Env,
     backbone: Loaded<'a>,
     prepare: &'a Prepare<'a>,
     watch: &'a mut TryWatch<'w>,
@@ -259,7 +263,7 @@ struct Extraction<'a, 'w> {
     total: usize,
     batch: BTreeMap<FileHash, Vec<u8>>,
     features: StoredRows,
-    /// The first error, which ends the work.
+    /// The first error, which ends the work. A cancellation replaces it, and also drops the work that is under way.
     failure: Option<FeaturesError>,
     claim: Option<Claim>,
 }
@@ -267,7 +271,7 @@ struct Extraction<'a, 'w> {
 impl<'a, 'w> Extraction<'a, 'w> {
     /// Starts with the features that the cache has for the samples' `keys`.
     fn new(
-        env: &Env,
+        env: &'a Env,
         keys: &[FileHash],
         backbone: Loaded<'a>,
         prepare: &'a Prepare<'a>,
@@ -279,10 +283,13 @@ impl<'a, 'w> Extraction<'a, 'w> {
             .and_then(|()| StoredRows::new(scratch_store(env), keys.len(), width))
             .map_err(FeaturesError::disk)?;
         let mut missing = BTreeMap::<_, Vec<_>>::new();
-        keys.iter().zip(0..).for_each(|(key, at)| missing.entry(*key).or_default().push(at));
+        for (at, key) in keys.iter().enumerate() {
+            missing.entry(*key).or_default().push(at);
+        }
+
         let pool = Pool::new(feature_threads(env));
         let mut work = Self {
-            env: env.clone(),
+            env,
             backbone,
             prepare,
             watch,
@@ -296,16 +303,18 @@ impl<'a, 'w> Extraction<'a, 'w> {
             failure: None,
             claim: None,
         };
+
         match OwnCache::open(env, backbone.id) {
             Ok(mut cache) => {
                 // Pairs that share one network are different jobs.
-                let salt = blake3::hash(format!("{:?}", backbone.id).as_bytes());
+                let salt = blake3::hash(backbone.id.key().as_bytes());
                 let job = blake3::keyed_hash(salt.as_bytes(), keys.as_flattened());
-                work.take_cached(&mut cache, &job);
+                work.take_cached(&mut cache, &job)?;
                 // The set itself comes first.
-                work.cache = (2 * work.missing.len() as u64 * width as u64
-                    <= disk_room(&scratch_folder(env)).max(cache_size()))
-                .then_some(cache);
+                let needed = 2 * work.missing.len() as u64 * width as u64;
+                if needed <= disk_room(&scratch_folder(env)).max(cache_size()) {
+                    work.cache = Some(cache);
+                }
             }
             Err(error) => tracing::debug!(%error, "features are not cached"),
         }
@@ -313,26 +322,27 @@ impl<'a, 'w> Extraction<'a, 'w> {
     }
 
     /// If another command is at work on the same photos, this one shows that progress until it ends or stalls.
-    fn take_cached(&mut self, cache: &mut OwnCache, job: &blake3::Hash) {
+    fn take_cached(&mut self, cache: &mut OwnCache, job: &blake3::Hash) -> Result<(), Cancelled> {
         let before = cache.records();
         self.put_cached(cache);
         let wanted = self.missing.len();
         if wanted == 0 {
-            return;
+            return Ok(());
         }
+
         let watch = |done| (self.watch)((done as usize).min(wanted - 1), wanted);
-        match cache.claim(job, &before, watch) {
-            Ok(claim) => self.claim = claim,
-            Err(cancelled) => self.failure = Some(cancelled.into()),
-        }
+        self.claim = cache.claim(job, &before, watch)?;
         if cache.records() != before {
             self.put_cached(cache);
         }
+        Ok(())
     }
 
     fn put_cached(&mut self, cache: &mut OwnCache) {
         for key in cache.look_up(&self.missing) {
-            cache.get(&key).iter().for_each(|features| self.put(&key, features));
+            if let Some(features) = cache.get(&key) {
+                self.put(&key, &features);
+            }
         }
     }
 
@@ -348,6 +358,10 @@ impl<'a, 'w> Extraction<'a, 'w> {
         self.failure.take().map_or(Ok(()), Err)
     }
 
+    fn is_cancelled(&self) -> bool {
+        self.failure.as_ref().is_some_and(FeaturesError::is_cancelled)
+    }
+
     fn row(&self, sample: usize) -> Vec<u8> {
         self.features.read(sample..sample + 1).row(0).to_vec()
     }
@@ -356,7 +370,9 @@ impl<'a, 'w> Extraction<'a, 'w> {
     fn adopt_twins(&mut self, twins: BTreeMap<FileHash, FileHash>) {
         let Some(mut cache) = self.cache.take() else { return };
         for key in cache.look_up(&twins) {
-            cache.get(&key).iter().for_each(|features| self.put(&twins[&key], features));
+            if let Some(features) = cache.get(&key) {
+                self.put(&twins[&key], &features);
+            }
         }
         self.cache = Some(cache);
         self.total = self.missing.len();
@@ -378,17 +394,18 @@ impl<'a, 'w> Extraction<'a, 'w> {
 
     fn report(&mut self) {
         let delivered = self.shared.as_ref().map_or(0, SharedWork::delivered);
-        if let Err(cancelled) =
-            (self.watch)(self.total - self.missing.len() + delivered, self.total)
-        {
+        let done = self.total - self.missing.len() + delivered;
+        if let Err(cancelled) = (self.watch)(done, self.total) {
             self.failure = Some(cancelled.into());
         }
     }
 
     fn wait_while_paused(&mut self) {
-        while self.env.is_paused() && self.failure.is_none() {
+        while self.env.is_paused() && !self.is_cancelled() {
             self.report();
-            std::thread::sleep(CONTROL_POLL);
+            if let Err(cancelled) = self.env.sleep(CONTROL_POLL) {
+                self.failure = Some(cancelled.into());
+            }
         }
     }
 
@@ -397,14 +414,20 @@ impl<'a, 'w> Extraction<'a, 'w> {
         if !self.batch.is_empty() {
             self.wait_while_paused();
         }
+        let batch = Vec::from_iter(mem::take(&mut self.batch));
+        if self.is_cancelled() {
+            return;
+        }
+
         let prepare = self.prepare;
-        let batch: Vec<_> = mem::take(&mut self.batch).into_iter().collect();
         let id = self.backbone.id;
-        let input = |image: &[u8]| match id.is_jpeg() {
-            true => Some(jpeg_input::encode(&prepare(image)?, id.frame().side())),
-            false => prepare(image),
-        };
-        let photos = self.pool.map(&batch, |(key, image)| Some((*key, input(image)?)));
+        let photos = self.pool.map(&batch, |(key, image)| {
+            let mut input = prepare(image)?;
+            if id.is_jpeg() {
+                input = jpeg_input::encode(&input, id.frame().side());
+            }
+            Some((*key, input))
+        });
         self.compute(&Vec::from_iter(photos.into_iter().flatten()));
     }
 
@@ -414,7 +437,9 @@ impl<'a, 'w> Extraction<'a, 'w> {
         let (keys, inputs): (Vec<_>, Vec<_>) =
             photos.iter().map(|(key, photo)| (*key, &photo[..])).unzip();
         let rows = if let Some(shared) = &mut self.shared {
-            keys.into_iter().zip(inputs).for_each(|(key, photo)| shared.add(key, photo));
+            for (key, photo) in keys.into_iter().zip(inputs) {
+                shared.add(key, photo);
+            }
             shared.take_own()
         } else if let (Some(cache), Extractor::Photos(backbone)) = (&self.cache, network)
             && let Some(features) = cache.complete(backbone, id, &self.pool, photos)
@@ -423,7 +448,10 @@ impl<'a, 'w> Extraction<'a, 'w> {
         } else {
             keyed_rows(&keys, &network.features_on(&self.pool, id, &inputs))
         };
-        rows.iter().for_each(|(key, features)| self.put_and_cache(key, features));
+
+        for (key, features) in rows {
+            self.put_and_cache(&key, &features);
+        }
         self.report();
     }
 
@@ -439,11 +467,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
         self.flush();
         self.check().map(|()| self.features)
     }
-}
 
-// FOLDED: The order of an extraction with helpers: their cached features first, and then the rest.
-
-impl<'a> Extraction<'a, '_> {
     /// Takes what helpers computed earlier, perhaps without any audit, if it passes the audits of this run.
     fn adopt_if_sound(
         &mut self,
@@ -461,6 +485,7 @@ impl<'a> Extraction<'a, '_> {
             .into_iter()
             .filter_map(|at| self.missing.remove_entry(keys[at]))
             .collect();
+
         if !audited.is_empty() {
             let rest = mem::replace(&mut self.missing, audited.clone());
             self.total = audited.len();
@@ -469,8 +494,10 @@ impl<'a> Extraction<'a, '_> {
             self.missing.extend(rest);
         }
         if self.failure.is_some() {
+            // An unfinished audit says nothing against the cache.
             return true;
         }
+
         let is_sound = audited
             .iter()
             .all(|(key, samples)| blake3::hash(&self.row(samples[0])) == claimed[key]);
@@ -487,17 +514,22 @@ impl<'a> Extraction<'a, '_> {
         is_sound
     }
 
+    /// Works with a team: first takes what helpers have cached, and then deals out the rest.
     fn share(&mut self, team: &'a Team, offer_all: impl Fn(&mut Self)) {
         let Loaded { id, network, .. } = self.backbone;
 
-        let mut cache = FeatureCache::of_helpers(&self.env, id).ok();
-        cache.take_if(|cache| {
-            !self.adopt_if_sound(cache, team, &offer_all) && cache.clear().is_err()
-        });
+        let mut cache = FeatureCache::of_helpers(self.env, id).ok();
+        if let Some(earlier) = &mut cache
+            && !self.adopt_if_sound(earlier, team, &offer_all)
+            && earlier.clear().is_err()
+        {
+            cache = None;
+        }
         self.total = self.missing.len();
-        if self.missing.is_empty() {
+        if self.missing.is_empty() || self.is_cancelled() {
             return;
         }
+
         // In the extraction's pool, the next photos would wait for the audits.
         let pool = Pool::new(self.pool.count());
         let (extractor, backbone) = (network.clone(), id.clone());
@@ -506,7 +538,7 @@ impl<'a> Extraction<'a, '_> {
         let cache = cache.map(|cache| Box::new(cache) as Box<dyn HelperCache>);
         let round = Round::for_features(id);
         self.shared = Some(SharedWork::new(
-            &self.env,
+            self.env,
             team,
             &round,
             cache,
@@ -516,16 +548,27 @@ impl<'a> Extraction<'a, '_> {
         offer_all(self);
         self.flush();
         self.drain();
-        let Some(mut shared) = self.shared.take() else { return };
-        shared.finish().for_each(|(key, features)| self.put(&key, &features));
+
+        // A cancelled round is never finished, because that would compute all of its open pieces.
+        if let Some(mut shared) = self.shared.take()
+            && !self.is_cancelled()
+        {
+            for (key, features) in shared.finish() {
+                self.put(&key, &features);
+            }
+        }
     }
 
     /// Completes the photos that have been handed out.
     fn drain(&mut self) {
         let _working = Working::new();
-        while let Some(shared) = &mut self.shared {
+        while !self.is_cancelled()
+            && let Some(shared) = &mut self.shared
+        {
             let has_more = shared.drain_piece();
-            shared.take_own().iter().for_each(|(key, features)| self.put_and_cache(key, features));
+            for (key, features) in shared.take_own() {
+                self.put_and_cache(&key, &features);
+            }
             self.report();
             if !has_more {
                 return;
