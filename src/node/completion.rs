@@ -19,8 +19,8 @@ use tokio::task::{JoinError, JoinSet};
 use super::{
     audit::{ChapterInputs, Outcome, Scope, recompute},
     blobs::BlobStore,
-    driver::start::Inputs,
-    trainer::ComputeGate,
+    trainer::{CLOSE_TIMEOUT, ComputeGate},
+    types::Inputs,
 };
 use crate::{
     data::{Data, PRIVATE},
@@ -30,9 +30,6 @@ use crate::{
     store::Durability,
     train::{random_starts::RandomStarts, sequential::made},
 };
-
-/// How long a closing node waits for a computation whose result it no longer needs.
-pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) enum TaskResult {

@@ -24,7 +24,6 @@ mod types;
 
 pub(crate) use blobs::BlobStore;
 pub use driver::Node;
-pub(crate) use driver::start::{Inputs, Launch};
 pub(crate) use error::MAX_MACHINES;
 pub use error::NodeError;
 pub use ffp2p_net::{Config as Network, Listen};
@@ -37,3 +36,4 @@ pub(crate) use reporting::{Names, time_shares};
 pub(crate) use sharing::Arrival;
 pub(crate) use shell::input_of;
 pub use types::{Control, Ending, Settings};
+pub(crate) use types::{Inputs, Launch};

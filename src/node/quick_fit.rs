@@ -9,8 +9,8 @@ use tokio::task::{JoinError, JoinSet};
 
 use super::{
     blobs::BlobStore,
-    driver::start::Inputs,
     trainer::{ComputeGate, hashed},
+    types::Inputs,
 };
 use crate::{
     backbone::blob_of,

@@ -3,7 +3,7 @@
 //! Rule: slow work (training, scoring, disk writes) runs off the loop. Shutdown waits for all writes.
 
 mod own_threads;
-pub(super) mod start;
+mod start;
 #[cfg(test)]
 mod tests;
 

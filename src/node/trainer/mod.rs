@@ -15,18 +15,22 @@ use std::{
         Arc,
         mpsc::{SyncSender, TrySendError, sync_channel},
     },
+    time::Duration,
 };
 
 use ffp2p_proto::MAX_SHARDS;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{completion::CLOSE_TIMEOUT, error::NodeError};
+use super::error::NodeError;
 use crate::{env::Env, train::schedule::Schedule};
 pub(super) use commands::{BranchEnd, Command, Merged, Reply};
 pub(super) use compute_gate::{ComputeGate, Scorer};
 pub(super) use loaded_shard::hashed;
 pub(super) use speed::standard_speed;
 use worker::Worker;
+
+/// How long a closing node waits for a computation whose result it no longer needs.
+pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Queue capacity: more commands than the state machine ever has outstanding.
 const QUEUE: usize = 8 * MAX_SHARDS;
@@ -77,7 +81,7 @@ impl Trainer {
     }
 
     /// The time of each activity of this node.
-    pub(super) fn spent(&self) -> Vec<std::time::Duration> {
+    pub(super) fn spent(&self) -> Vec<Duration> {
         self.gate.spent()
     }
 
