@@ -35,7 +35,7 @@ use crate::{
 pub(super) enum TaskResult {
     /// An epoch's score, and the events that show it by class.
     Score(Score, Vec<Event>),
-    /// Those of the last epoch, for display only.
+    /// The events that show the last epoch by class, for display only.
     Confusion(Vec<Event>),
     /// A stored blob has become unreadable.
     Lost(Hash),
@@ -57,14 +57,23 @@ pub(super) struct Assembled {
     pub(super) rescued: Option<PathBuf>,
 }
 
+/// What the node's background tasks need.
+pub(super) struct TaskContext {
+    pub(super) env: Env,
+    pub(super) inputs: Inputs,
+    pub(super) store: Arc<BlobStore>,
+    pub(super) gate: Arc<ComputeGate>,
+    /// The node's store on disk.
+    pub(super) folder: Option<PathBuf>,
+    pub(super) threads: usize,
+    pub(super) nice: bool,
+}
+
 pub(super) struct Completion {
-    env: Env,
-    inputs: Inputs,
+    context: Arc<TaskContext>,
     random_starts: RandomStarts,
     out: Option<PathBuf>,
     durability: Durability,
-    store: Arc<BlobStore>,
-    gate: Arc<ComputeGate>,
     tasks: JoinSet<Vec<TaskResult>>,
     cancelled: Arc<AtomicBool>,
     assembling: bool,
@@ -85,23 +94,17 @@ pub(super) struct Completion {
 
 impl Completion {
     pub(super) fn new(
-        env: &Env,
-        inputs: Inputs,
+        context: Arc<TaskContext>,
         random_starts: RandomStarts,
         out: Option<PathBuf>,
         durability: Durability,
-        store: Arc<BlobStore>,
-        gate: Arc<ComputeGate>,
         ends_by_itself: bool,
     ) -> Self {
         Self {
-            env: env.clone(),
-            inputs,
+            context,
             random_starts,
             out,
             durability,
-            store,
-            gate,
             tasks: JoinSet::new(),
             cancelled: Arc::default(),
             assembling: false,
@@ -123,23 +126,27 @@ impl Completion {
     /// Scores the network made of these checkpoints.
     pub(super) fn score(&mut self, epoch: u64, checkpoints: Vec<Hash>) {
         let Some(data) = self.data().cloned() else { return };
-        let spec = self.inputs.spec().clone();
-        let gate = Arc::clone(&self.gate);
         // Set now: by the time the task starts, the state machine may have raised the priority.
-        self.gate.set_urgent(Activity::Scoring, false);
+        self.context.gate.set_urgent(Activity::Scoring, false);
+
+        let spec = self.context.inputs.spec();
         let part = spec.run_plan().score_part(epoch);
         // Peers share only counts, so whoever scores the first part reports the matrix.
-        self.lacks_confusion = part == Some(0) || self.lacks_confusion && epoch != spec.epochs;
+        self.lacks_confusion = part == Some(0) || (self.lacks_confusion && epoch != spec.epochs);
+
+        let context = Arc::clone(&self.context);
         let get = self.reader(checkpoints.clone());
         let cancelled = Arc::clone(&self.cancelled);
-        let env = self.env.clone();
         self.tasks.spawn_blocking(move || {
+            let TaskContext { env, inputs, gate, .. } = &*context;
+            let spec = inputs.spec();
             let scorer = gate.scorer(Activity::Scoring);
             let step = spec.run_plan().epoch_end(epoch);
-            let score =
-                || score(&env, &mut Stored::at(&spec, step, get), &spec, &data, epoch, &scorer);
+            let scored = gate.pool().aside(|| {
+                score(env, &mut Stored::at(spec, step, get), spec, &data, epoch, &scorer)
+            });
+
             let empty = Score { epoch, samples: 0, softmax_correct: 0, other_correct: 0 };
-            let scored = gate.pool().aside(score);
             match scored {
                 Ok(_) if data.check().is_err() => vec![TaskResult::Score(empty, Vec::new())],
                 Ok((score, _)) if part.is_some() => vec![TaskResult::Score(score, Vec::new())],
@@ -157,22 +164,27 @@ impl Completion {
 
     /// Asks for the confusion matrix of the final model. Not with private data, where each node has its own test set.
     pub(super) fn want_confusion(&mut self) {
-        self.lacks_confusion = !self.inputs.spec().data.starts_with(PRIVATE)
+        self.lacks_confusion = !self.context.inputs.spec().data.starts_with(PRIVATE)
             && self.data().is_some_and(|data| data.shape().test > 0);
     }
 
-    /// A task that computes that matrix, if it is wanted: peers share only the accuracy.
-    fn confusion(&mut self) -> Option<impl FnOnce() -> Vec<TaskResult> + use<>> {
+    /// A task that computes the final confusion matrix, if it is wanted: peers share only the accuracy.
+    fn confusion(&self) -> Option<impl FnOnce() -> Vec<TaskResult> + use<>> {
+        if !self.lacks_confusion {
+            return None;
+        }
+
         let data = self.data()?.clone();
-        let spec = self.inputs.spec().clone();
-        let gate = Arc::clone(&self.gate);
+        let context = Arc::clone(&self.context);
         let get = self.reader(hashes(&self.ends));
-        let env = self.env.clone();
-        self.lacks_confusion.then_some(move || {
+        Some(move || {
+            let TaskContext { env, inputs, gate, .. } = &*context;
+            let spec = inputs.spec();
             let scorer = gate.scorer(Activity::Scoring);
             let epoch = spec.run_plan().epochs();
-            let score = || score(&env, &mut Stored::new(&spec, get), &spec, &data, epoch, &scorer);
-            let scored = gate.pool().aside(score);
+            let scored = gate
+                .pool()
+                .aside(|| score(env, &mut Stored::new(spec, get), spec, &data, epoch, &scorer));
             scored.into_iter().map(|(_, events)| TaskResult::Confusion(events)).collect()
         })
     }
@@ -185,32 +197,34 @@ impl Completion {
         scope: Scope,
         own: Vec<(u16, Vec<Hash>)>,
     ) {
-        let Some(run) = self.inputs.run().cloned() else {
+        let Some(run) = self.context.inputs.run().cloned() else {
             self.tasks.spawn(async move { vec![TaskResult::Audited(chapter, None)] });
             return;
         };
+
+        let context = Arc::clone(&self.context);
         let random_starts = self.random_starts.clone();
         let shards = starts.len();
-        let store = Arc::clone(&self.store);
-        let gate = Arc::clone(&self.gate);
         let cancelled = Arc::clone(&self.cancelled);
         let step = run.spec.run_plan().chapter_start(chapter);
         let mut get = self.reader(starts);
-        let env = self.env.clone();
         self.tasks.spawn_blocking(move || {
+            let TaskContext { env, store, gate, .. } = &*context;
             let shards = (0..shards).map(|shard| ShardId(shard as u16));
             let starts: Option<Vec<_>> =
                 shards.map(|shard| Some(made(shard, step, get(shard)?))).collect();
-            let read = |(branch, changes): (u16, Vec<Hash>)| {
-                Some((branch, changes.iter().map(|hash| store.get(hash)).collect::<Option<_>>()?))
-            };
-            let own: Vec<_> = own.into_iter().filter_map(read).collect();
+            let mut known = Vec::new();
+            for (branch, changes) in own {
+                if let Some(changes) = changes.iter().map(|hash| store.get(hash)).collect() {
+                    known.push((branch, changes));
+                }
+            }
+
             let scorer = gate.scorer(Activity::Checking);
             let proceed = || !cancelled.load(Ordering::Relaxed);
             let outcome = starts.and_then(|starts| {
-                let inputs = ChapterInputs { starts: &starts, random_starts, known: &own };
-                gate.pool()
-                    .aside(|| recompute(&env, &run, chapter, scope, inputs, &scorer, proceed))
+                let inputs = ChapterInputs { starts: &starts, random_starts, known: &known };
+                gate.pool().aside(|| recompute(env, &run, chapter, scope, inputs, &scorer, proceed))
             });
             vec![TaskResult::Audited(chapter, outcome)]
         });
@@ -225,7 +239,7 @@ impl Completion {
 
     /// Gives scoring the same priority as training.
     pub(super) fn hurry(&self) {
-        self.gate.set_urgent(Activity::Scoring, true);
+        self.context.gate.set_urgent(Activity::Scoring, true);
     }
 
     /// Called whenever all final checkpoints are available. Returns whether the model is already assembled.
@@ -247,36 +261,37 @@ impl Completion {
     fn assemble(&mut self, checkpoints: Vec<Checkpoint>, provenance: Vec<Span>) {
         self.assembling = true;
         // Training is over, and whatever follows it needs the room.
-        self.gate.free_buffers();
-        let spec = self.inputs.spec().clone();
-        let store = Arc::clone(&self.store);
+        self.context.gate.free_buffers();
+
+        let context = Arc::clone(&self.context);
         let out = self.out.clone();
         let checkpoints = hashes(&checkpoints);
         let mut get = self.reader(checkpoints.clone());
-        let confusion = self.confusion().filter(|_| self.ends_by_itself);
+        let confusion = if self.ends_by_itself { self.confusion() } else { None };
         let must_persist = out.is_some() || self.durability != Durability::None;
-        let env = self.env.clone();
         self.tasks.spawn_blocking(move || {
+            let TaskContext { env, inputs, store, .. } = &*context;
+            let spec = inputs.spec();
+            let steps = spec.network.steps;
             // A user who reads that the run is done may kill the node and export from its store.
             store.flush();
             let needs_file = must_persist && !store.is_durable();
             let compared =
-                Stored::new(&spec, &mut get).comparison(&env, &spec).map(TaskResult::Compared);
+                Stored::new(spec, &mut get).comparison(env, spec).map(TaskResult::Compared);
+
             // Only a file, or the choice of a result, needs the whole model in memory.
             let assembled = if out.is_none() && !needs_file && spec.baseline().is_none() {
-                let hash = Stored::new(&spec, get).hash();
+                let hash = Stored::new(spec, get).hash();
                 hash.map(|model| Assembled { model, saved: Ok(()), rescued: None })
             } else {
-                Model::assemble(&env, &spec, spec.network.steps, provenance, Which::Best, get).map(
-                    |model| {
-                        let saved = out.map(|path| model.save_in(&env, &path));
-                        let is_lost = needs_file && !matches!(saved, Some(Ok(())));
-                        let rescued = is_lost.then(|| model.rescue(&env)).flatten();
-                        Assembled { model: model.hash(), saved: saved.unwrap_or(Ok(())), rescued }
-                    },
-                )
+                Model::assemble(env, spec, steps, provenance, Which::Best, get).map(|model| {
+                    let saved = out.map(|path| model.save_in(env, &path));
+                    let is_lost = needs_file && !matches!(saved, Some(Ok(())));
+                    let rescued = if is_lost { model.rescue(env) } else { None };
+                    Assembled { model: model.hash(), saved: saved.unwrap_or(Ok(())), rescued }
+                })
             };
-            let steps = spec.network.steps;
+
             let culprit =
                 assembled.as_ref().err().and_then(|error| culprit(error, &checkpoints, steps));
             let confusion = confusion.into_iter().flat_map(|task| task());
@@ -291,7 +306,7 @@ impl Completion {
 
     /// A checkpoint reader that returns `None` after cancellation.
     fn reader(&self, checkpoints: Vec<Hash>) -> impl FnMut(ShardId) -> Option<Bytes> + use<> {
-        let store = Arc::clone(&self.store);
+        let store = Arc::clone(&self.context.store);
         let cancelled = Arc::clone(&self.cancelled);
         move |shard| {
             let hash = checkpoints.get(usize::from(shard.0))?;
@@ -300,7 +315,7 @@ impl Completion {
     }
 
     pub(super) fn data(&self) -> Option<&Data> {
-        self.inputs.run().map(|run| &run.data)
+        self.context.inputs.run().map(|run| &run.data)
     }
 
     pub(super) fn is_assembling(&self) -> bool {
@@ -321,7 +336,9 @@ impl Completion {
         self.assembling = false;
         self.model = Some(assembled.model);
         self.unsaved = assembled.saved.err();
-        if let Some(task) = self.confusion().filter(|_| !self.ends_by_itself) {
+        if !self.ends_by_itself
+            && let Some(task) = self.confusion()
+        {
             self.tasks.spawn_blocking(task);
         }
         true
@@ -353,17 +370,17 @@ impl Completion {
 
     /// The whole model, once the run is complete.
     pub(super) fn read_model(&self, provenance: Vec<Span>) -> Option<Result<Model, ModelError>> {
-        let spec = self.inputs.spec();
-        let get = |shard: ShardId| self.store.get(&self.ends.get(usize::from(shard.0))?.blob.hash);
-        self.model.map(|_| {
-            Model::assemble(&self.env, spec, spec.network.steps, provenance, Which::Best, get)
-        })
+        self.model?;
+        let TaskContext { env, inputs, store, .. } = &*self.context;
+        let spec = inputs.spec();
+        let get = |shard: ShardId| store.get(&self.ends.get(usize::from(shard.0))?.blob.hash);
+        Some(Model::assemble(env, spec, spec.network.steps, provenance, Which::Best, get))
     }
 
-    /// The checkpoints of that model.
+    /// The final checkpoints, once the run is complete.
     pub(super) fn read_checkpoints(&self) -> Option<Vec<(Checkpoint, Bytes)>> {
         self.model?;
-        self.ends.iter().map(|end| Some((*end, self.store.get(&end.blob.hash)?))).collect()
+        self.ends.iter().map(|end| Some((*end, self.context.store.get(&end.blob.hash)?))).collect()
     }
 
     pub(super) fn unsaved(&self) -> Option<&ModelError> {

@@ -1,17 +1,13 @@
 //! Fits a tuning's quick model beside the training, or keeps that of a peer, as the state machine says.
 
-use std::{path::PathBuf, sync::Arc};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use ffp2p_net::BlobSource as _;
 use ffp2p_proto::{BlobRef, FitNews, State};
 use tokio::task::{JoinError, JoinSet};
 
-use super::{
-    blobs::BlobStore,
-    trainer::{ComputeGate, hashed},
-    types::Inputs,
-};
+use super::{blobs::BlobStore, completion::TaskContext, trainer::hashed};
 use crate::{
     backbone::blob_of,
     cache::models::{self, keep_model, kept_model},
@@ -47,57 +43,51 @@ pub(super) fn expect(env: &Env, state: &mut State, spec: &Spec, store: &BlobStor
 }
 
 pub(super) fn adopt(env: &Env, spec: &Spec, store: &BlobStore, blob: BlobRef) -> FitNews {
-    match store.get(&blob.hash).is_some_and(|file| adopt_baseline(env, spec, file)) {
-        true => FitNews::Adopted(blob),
-        false => FitNews::Malformed,
-    }
+    let is_sound = store.get(&blob.hash).is_some_and(|file| adopt_baseline(env, spec, file));
+    if is_sound { FitNews::Adopted(blob) } else { FitNews::Malformed }
 }
 
 pub(super) struct Outcome {
     pub(super) news: FitNews,
-    /// Whether it differs from a result that was here before.
+    /// Whether the quick model differs from one that was here before.
     pub(super) replaces: bool,
     pub(super) note: Option<Note>,
     pub(super) score: Option<Event>,
     pub(super) saved: Result<(), StoreError>,
 }
 
-/// What its tasks need.
-pub(super) struct FitContext {
-    pub(super) inputs: Inputs,
-    pub(super) blobs: Arc<BlobStore>,
-    pub(super) gate: Arc<ComputeGate>,
-    /// The node's store on disk.
-    pub(super) folder: Option<PathBuf>,
-    pub(super) threads: usize,
-    pub(super) nice: bool,
-}
-
 pub(super) struct Fitter {
-    env: Env,
-    context: Arc<FitContext>,
+    context: Arc<TaskContext>,
     control: JobControl,
     tasks: JoinSet<Result<Outcome, ModelError>>,
 }
 
 impl Fitter {
-    pub(super) fn new(env: &Env, context: FitContext, state: &mut State) -> Self {
-        let spec = context.inputs.spec();
-        expect(env, state, spec, &context.blobs);
-        // It may have come from an archive since the store was opened. A failing store shows at the next checkpoint.
-        if let Some(Err(error)) =
-            context.folder.as_ref().map(|folder| quick_model::save(env, folder, spec))
+    pub(super) fn new(context: Arc<TaskContext>, state: &mut State) -> Self {
+        let TaskContext { env, inputs, store, folder, .. } = &*context;
+        let spec = inputs.spec();
+        expect(env, state, spec, store);
+
+        // The quick model may have come from an archive since the store was opened. A failing store shows at the next checkpoint.
+        if let Some(folder) = folder
+            && let Err(error) = quick_model::save(env, folder, spec)
         {
             tracing::warn!(%error, "the quick model is not stored");
         }
-        if let Some(run) = context.inputs.run()
+        if let Some(run) = inputs.run()
             && let Some(file) = spec.late_fit_inputs().and_then(|id| kept_model(env, blob_of(id)))
         {
-            insert(&context.blobs, file);
+            insert(store, file);
             state.on_fit(FitNews::Inputs { are_own: !run.data.files().is_empty() });
         }
+
         let control = env.control().child();
-        Self { env: env.clone(), context: Arc::new(context), control, tasks: JoinSet::new() }
+        Self { context, control, tasks: JoinSet::new() }
+    }
+
+    /// Whether this machine has a quick model already, its own or a peer's.
+    pub(super) fn has_result(&self) -> bool {
+        baseline_file(&self.context.env, self.context.inputs.spec()).is_some()
     }
 
     /// Caches the inputs when they arrive, because all machines that have them may restart before the fit ends.
@@ -108,7 +98,7 @@ impl Fitter {
             && inputs == *blob
         {
             let bytes = bytes.clone();
-            let env = self.env.clone();
+            let env = self.context.env.clone();
             tokio::task::spawn_blocking(move || {
                 if let Err(error) = keep_model(&env, inputs, &bytes) {
                     tracing::warn!(%error, "the inputs of the quick model are not stored");
@@ -120,55 +110,49 @@ impl Fitter {
     pub(super) fn compute(&mut self) {
         let control = self.control.clone();
         let watch = move |_, _, _| control.wait_to_continue();
-        self.spawn(move |env, context| {
-            let run = context.inputs.run()?;
-            let inputs = context.blobs.get(&blob_of(run.spec.late_fit_inputs()?).hash)?;
-            context.gate.set_fitting(true);
-            let file = fit(env, run, &inputs, &Pool::with(context.threads, context.nice), &watch);
-            context.gate.set_fitting(false);
-            Some(FitNews::Computed(insert(&context.blobs, file?)))
+        self.spawn(move |TaskContext { env, inputs, store, gate, threads, nice, .. }| {
+            let run = inputs.run()?;
+            let inputs = store.get(&blob_of(run.spec.late_fit_inputs()?).hash)?;
+            gate.set_fitting(true);
+            let file = fit(env, run, &inputs, &Pool::with(*threads, *nice), &watch);
+            gate.set_fitting(false);
+            Some(FitNews::Computed(insert(store, file?)))
         });
     }
 
     pub(super) fn adopt(&mut self, blob: BlobRef) {
-        self.spawn(move |env, context| {
-            Some(adopt(env, context.inputs.spec(), &context.blobs, blob))
+        self.spawn(move |context| {
+            Some(adopt(&context.env, context.inputs.spec(), &context.store, blob))
         });
     }
 
-    fn spawn(&mut self, work: impl FnOnce(&Env, &FitContext) -> Option<FitNews> + Send + 'static) {
+    fn spawn(&mut self, work: impl FnOnce(&TaskContext) -> Option<FitNews> + Send + 'static) {
         let context = Arc::clone(&self.context);
-        let env = self.env.clone();
         self.tasks.spawn_blocking(move || {
-            let spec = context.inputs.spec();
-            let before = models::of_process(&env, spec.run_id());
-            let news = work(&env, &context).ok_or(ModelError::QuickFit)?;
-            let is_new = baseline_file(&env, spec) != before;
+            let TaskContext { env, inputs, folder, .. } = &*context;
+            let spec = inputs.spec();
+            let before = models::of_process(env, spec.run_id());
+            let news = work(&context).ok_or(ModelError::QuickFit)?;
+
+            let is_new = baseline_file(env, spec) != before;
+            let reported = if is_new { inputs.run() } else { None };
             Ok(Outcome {
                 news,
                 replaces: is_new && before.is_some(),
-                note: context
-                    .inputs
-                    .run()
-                    .filter(|_| is_new)
-                    .and_then(|run| baseline_note(&env, run)),
-                score: context
-                    .inputs
-                    .run()
-                    .filter(|_| is_new)
-                    .and_then(|run| baseline_score(&env, run)),
-                saved: context
-                    .folder
+                note: reported.and_then(|run| baseline_note(env, run)),
+                score: reported.and_then(|run| baseline_score(env, run)),
+                saved: folder
                     .as_ref()
-                    .map_or(Ok(()), |folder| quick_model::save(&env, folder, spec)),
+                    .map_or(Ok(()), |folder| quick_model::save(env, folder, spec)),
             })
         });
     }
 
-    /// `None` if no task is running.
+    /// Waits for a task's outcome; `None` if no task is running.
     pub(super) async fn next(&mut self) -> Option<Result<Result<Outcome, ModelError>, JoinError>> {
+        let outcome = self.tasks.join_next().await;
         // A cancelled fit has not failed.
-        self.tasks.join_next().await.filter(|_| !self.control.is_cancelled())
+        if self.control.is_cancelled() { None } else { outcome }
     }
 }
 

@@ -30,16 +30,14 @@ use super::{
     types::Ending,
 };
 use crate::{
-    env::Env,
     events::{Note, Topic},
-    model::{ModelError, baseline_file, how_to_export},
+    model::{ModelError, how_to_export},
     spec::Spec,
     train::diverged::Diverged,
 };
 
 /// All components of a node except the state machine.
 pub(super) struct Shell {
-    pub(super) env: Env,
     pub(super) spec: Spec,
     /// File for the trained model.
     pub(super) out: Option<PathBuf>,
@@ -154,7 +152,7 @@ impl Shell {
         match command {
             FitCommand::Compute => {
                 let text = "fitting the quick model on this machine";
-                let is_audit = baseline_file(&self.env, &self.spec).is_some();
+                let is_audit = self.fitter.has_result();
                 self.reporter.note(if is_audit {
                     Note::detail(text)
                 } else {

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ffp2p_net::BlobSource;
 use ffp2p_proto::{Checkpoint, Config, Input, NodeId, Role, State, Time};
 use tokio::{
     sync::{mpsc, watch},
@@ -18,7 +17,7 @@ use crate::{
     model::shares_last_score,
     node::{
         blobs::{BlobStore, StoreEvent},
-        completion::Completion,
+        completion::{Completion, TaskContext},
         description::{about_absent_data, about_data, as_demonstration, run_info},
         error::NodeError,
         joining::network::endpoint::{is_restricted, start_node},
@@ -27,7 +26,7 @@ use crate::{
             other_runs::OtherRuns, seating::Seating,
         },
         persistence::Persistence,
-        quick_fit::{self, Fitter},
+        quick_fit::Fitter,
         reporting::{Reporter, warning},
         sharing::Serving,
         shell::Shell,
@@ -38,7 +37,7 @@ use crate::{
         Run, Spec,
         checkpoint::{change_len, checkpoints_len},
     },
-    store::Guard,
+    store::{Disk, Guard},
     system::{activity::Working, clock::now_ms, pool::Pool},
     train::{random_starts::RandomStarts, schedule::Schedule},
 };
@@ -77,7 +76,7 @@ impl Node {
         Self::launch(Env::process(), run.into(), network, settings, sink).await
     }
 
-    /// As [`Node::start`], but it asks for nothing.
+    /// Starts a node as [`Node::start`] does, but records no request for the run.
     pub(crate) async fn launch(
         env: &Env,
         launch: Launch,
@@ -85,6 +84,7 @@ impl Node {
         settings: Settings,
         sink: Box<dyn EventSink>,
     ) -> Result<Self, NodeError> {
+        // A node follows its control between steps, where it can hand its work over.
         let env = &env.uninterruptible();
         let spec = launch.inputs.spec();
         spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(NodeError::Spec)?;
@@ -93,6 +93,7 @@ impl Node {
         if let Some(disk) = &settings.disk {
             Guard::enforce(disk, has_secret, has_list, false)?;
         }
+
         let (mut node, restored) = Self::assemble(env, launch, network, settings, sink).await?;
         if !node.has_data() {
             node.handle([Input::Pause])?;
@@ -115,8 +116,8 @@ impl Node {
         let Settings { threads, nice, name, config, out, disk, durability } = settings;
         let spec = inputs.spec().clone();
         let plan = spec.run_plan();
+
         let about = describe(&inputs, is_demonstration);
-        let persistence = Persistence::new(disk.as_ref(), durability, plan.shard_count());
         let info = run_info(&spec, &network, name, Some(about.clone()));
         let is_open = network.secret.is_none() && !is_restricted(env, &network, info.id);
         let warning = inputs.run().and_then(|run| warning(run, is_open));
@@ -124,58 +125,52 @@ impl Node {
         let is_helper = env.requests().of(info.id).get(&network.machine.id().key()).is_none();
         let seating = Seating::new(plan.clone(), &config, !is_helper);
         let other_runs = OtherRuns::new(env, spec.clone(), about, is_helper.then_some(info.id));
-        let name = network.name.clone();
+
+        let persistence = Persistence::new(disk.as_ref(), durability, plan.shard_count());
         let folder = disk.as_ref().map(|disk| disk.store().to_owned());
-        let remembered = folder.as_ref().map(|folder| folder.join("peers"));
-        let network = ffp2p_net::Config { run: Some(info), remembered, ..network };
         let (store_sender, store_events) = mpsc::channel(STORE_QUEUE);
-        let (store, mut restored) = BlobStore::open(disk, store_sender)?;
-        restored.extend(
-            fetched.into_iter().map(|(checkpoint, bytes)| adopt(&store, checkpoint, bytes)),
-        );
-        store.make_room_for(checkpoints_len(&spec.network), branch_batches_len(&spec));
-        let store = Arc::new(store);
+        let (store, restored) = open_store(disk, store_sender, fetched, &spec)?;
+
         let random_starts = inputs.run().map(random_starts).unwrap_or_default();
         let schedule = inputs.run().map(|run| Schedule::new_in(env, run, threads)).transpose()?;
         let schedule = schedule.map(|schedule| schedule.with_random_starts(random_starts.clone()));
-        let blobs =
-            Serving::new(env, Arc::clone(&store) as Arc<dyn BlobSource>, &spec, inputs.run());
-        let blobs = Arc::new(blobs.with_arrival(arrival.clone()));
-        let joiners = Joiners::new(blobs.demand().filter(|_| config.exit_when_done));
-        let fetches = blobs.log();
+
+        let blobs = Serving::new(
+            env,
+            Arc::<BlobStore>::clone(&store),
+            &spec,
+            inputs.run(),
+            arrival.clone(),
+        );
         let exits = config.exit_when_done;
-        let (net, events) = start_node(env, network, blobs).await?;
+        let joiners = Joiners::new(if exits { blobs.demand() } else { None });
+        let fetches = blobs.log();
+        let name = network.name.clone();
+        let remembered = folder.as_ref().map(|folder| folder.join("peers"));
+        let network = ffp2p_net::Config { run: Some(info), remembered, ..network };
+        let (net, events) = start_node(env, network, Arc::new(blobs)).await?;
+
         let (sender, answers) = mpsc::channel(REPLY_QUEUE);
         let gate = Arc::new(ComputeGate::new(Pool::with(threads, nice)));
         let trainer =
             Trainer::start(env, schedule, Arc::clone(&gate), sender, plan.is_by_chapter())
                 .map_err(NodeError::NoThread)?;
+
         let mut state = first_state(net.id(), &inputs, config);
-        let context = quick_fit::FitContext {
-            inputs: inputs.clone(),
-            blobs: Arc::clone(&store),
-            gate: Arc::clone(&gate),
+        let context = Arc::new(TaskContext {
+            env: env.clone(),
+            inputs,
+            store: Arc::clone(&store),
+            gate,
             folder,
             threads,
             nice,
-        };
-        let blobs = Arc::clone(&store);
-        let completion = Completion::new(
-            env,
-            inputs,
-            random_starts,
-            out.clone(),
-            durability,
-            blobs,
-            gate,
-            exits,
-        );
+        });
         let job_share = JobShare::new(net.clone(), sink.gauge());
         let shell = Shell {
-            env: env.clone(),
             bundles: Bundles::default(),
-            fitter: Fitter::new(env, context, &mut state),
-            completion,
+            fitter: Fitter::new(Arc::clone(&context), &mut state),
+            completion: Completion::new(context, random_starts, out.clone(), durability, exits),
             other_runs,
             reporter: Reporter::new(sink, spec.clone(), net.id(), name, warning),
             spec,
@@ -190,10 +185,8 @@ impl Node {
             rescued: None,
         };
         let channels = Channels { events, answers, store_events };
-        Ok((
-            Self::from_parts(state, shell, joiners, capacity, seating, job_share, channels),
-            restored,
-        ))
+        let node = Self::from_parts(state, shell, joiners, capacity, seating, job_share, channels);
+        Ok((node, restored))
     }
 
     fn from_parts(
@@ -291,10 +284,21 @@ fn describe(inputs: &Inputs, is_demonstration: bool) -> ffp2p_net::AboutData {
     if is_demonstration { as_demonstration(about) } else { about }
 }
 
-fn adopt(store: &BlobStore, checkpoint: Checkpoint, bytes: Bytes) -> Checkpoint {
-    store.insert(checkpoint.blob.hash, bytes);
-    store.keep(checkpoint);
-    checkpoint
+/// The node's store, and its checkpoints: those on the disk, and those that were `fetched`.
+fn open_store(
+    disk: Option<Disk>,
+    events: mpsc::Sender<StoreEvent>,
+    fetched: Vec<(Checkpoint, Bytes)>,
+    spec: &Spec,
+) -> Result<(Arc<BlobStore>, Vec<Checkpoint>), NodeError> {
+    let (store, mut restored) = BlobStore::open(disk, events)?;
+    for (checkpoint, bytes) in fetched {
+        store.insert(checkpoint.blob.hash, bytes);
+        store.keep(checkpoint);
+        restored.push(checkpoint);
+    }
+    store.make_room_for(checkpoints_len(&spec.network), branch_batches_len(spec));
+    Ok((Arc::new(store), restored))
 }
 
 fn first_state(me: NodeId, inputs: &Inputs, config: Config) -> State {

@@ -73,7 +73,7 @@ pub(crate) async fn help(
         }
     });
     let space = space.min(disk_room(&scratch_folder(env)));
-    let mut helper = Helper { env: env.clone(), preparation, network: &network, space, states };
+    let mut helper = Helper { env, preparation, network: &network, space, states };
     let loaded = helper.load(&net, pool, sink).await;
     let is_unable = loaded.is_err();
     match loaded {
@@ -96,7 +96,7 @@ pub(crate) async fn help(
 
 /// Gets the inputs that the owner's states name.
 struct Helper<'a> {
-    env: Env,
+    env: &'a Env,
     preparation: &'a Preparation,
     network: &'a Config,
     /// The bytes that the run may take on the disk.
@@ -120,7 +120,7 @@ impl Helper<'_> {
             return Ok(None);
         };
         let loaded = model::load(
-            &self.env,
+            self.env,
             &self.preparation.as_helper(),
             model,
             is_fast,
@@ -128,7 +128,7 @@ impl Helper<'_> {
             sink,
         )
         .await;
-        Ok(Some(Work::for_answers(&self.env, loaded.map_err(|error| error.to_string())?, model)))
+        Ok(Some(Work::for_answers(self.env, loaded.map_err(|error| error.to_string())?, model)))
     }
 
     async fn load_backbone(
@@ -151,7 +151,7 @@ impl Helper<'_> {
             post(
                 net,
                 &measure(
-                    &self.env,
+                    self.env,
                     net,
                     self.preparation.announcer,
                     timed,
@@ -164,7 +164,7 @@ impl Helper<'_> {
         let Some(id) = self.fetch_named(OwnerState::backbone, sink).await? else {
             return Ok(None);
         };
-        Work::for_features(&self.env, &id).map(Some).map_err(|error| error.to_string())
+        Work::for_features(self.env, &id).map(Some).map_err(|error| error.to_string())
     }
 
     /// `None` if the owner has gone first.
@@ -192,9 +192,9 @@ impl Helper<'_> {
         let Some(state) = self.wait_for(|state| named(state).is_some(), sink).await? else {
             return Ok(None);
         };
-        let missing = named(&state).map(|id| missing_networks(&self.env, id)).unwrap_or_default();
+        let missing = named(&state).map(|id| missing_networks(self.env, id)).unwrap_or_default();
         let run = self.preparation.as_helper();
-        fetch_weights(&self.env, &run, &missing, self.network, Patience::WhileOffered, sink).await;
+        fetch_weights(self.env, &run, &missing, self.network, Patience::WhileOffered, sink).await;
         Ok(named(&state).cloned())
     }
 
@@ -211,7 +211,7 @@ impl Helper<'_> {
             let is_replaced =
                 async { states.wait_for(|state| named(state) != *fetched).await.is_ok() };
             tokio::select! {
-                () = prefetch_set(&self.env, &id, self.space, self.preparation.as_helper(), self.network) => return,
+                () = prefetch_set(self.env, &id, self.space, self.preparation.as_helper(), self.network) => return,
                 true = is_replaced => {}
             }
         }

@@ -51,7 +51,7 @@ impl Work {
 
 #[derive(Clone)]
 pub(super) struct Worker {
-    pub(super) env: Env,
+    env: Env,
     work: Work,
     pool: Arc<Pool>,
     pieces: Arc<Pieces>,

@@ -25,9 +25,7 @@ use super::{
     spool::Spool,
     visit::Visit,
 };
-use crate::{
-    cache::SharingError, data::manifest::Manifest, env::Env, system::activity::note_transfer,
-};
+use crate::{cache::SharingError, data::manifest::Manifest, system::activity::note_transfer};
 
 /// In each tick, one peer is asked for the index, or those that are due are asked what they have.
 const TICK: Duration = Duration::from_millis(200);
@@ -61,7 +59,6 @@ enum Step {
 }
 
 pub(super) struct Download<'a> {
-    env: Env,
     visit: &'a Visit,
     file: Hash,
     progress: Progress<'a>,
@@ -77,11 +74,10 @@ pub(super) struct Download<'a> {
 }
 
 impl<'a> Download<'a> {
-    pub(super) fn new(env: &Env, visit: &'a Visit, file: Hash, progress: Progress<'a>) -> Self {
+    pub(super) fn new(visit: &'a Visit, file: Hash, progress: Progress<'a>) -> Self {
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Self {
-            env: env.clone(),
             visit,
             file,
             progress,

@@ -38,7 +38,7 @@ pub(crate) async fn fetch_set(
     fetch_set_into(env, Arc::default(), id, run, network, sink).await
 }
 
-/// The same, with the unfinished file in `incoming`.
+/// Fetches a set as [`fetch_set`] does, and lets others read the unfinished file from `incoming`.
 pub(super) async fn fetch_set_into(
     env: &Env,
     incoming: Arc<Incoming>,
@@ -52,8 +52,10 @@ pub(super) async fn fetch_set_into(
         ControlFlow::Break(data) => return Ok(data),
         ControlFlow::Continue(spool) => spool,
     };
-    let (spool, manifest) =
-        download_set(env, incoming, id, spool, u64::MAX, run, network, sink).await?;
+
+    let visit = Visit::start_with(env, network, run, incoming).await?;
+    let (spool, manifest) = download_set(visit, id, spool, u64::MAX, sink).await?;
+
     match spool {
         Spool::Disk { file, path } => {
             // Verifying a large set takes long, and a node may be running already.
@@ -74,10 +76,14 @@ pub(super) async fn fetch_set_into(
 /// bound on those also removes it if the run never begins. A set of more than `space` bytes is not fetched.
 pub(crate) async fn prefetch_set(env: &Env, id: &str, space: u64, run: RunInfo, network: &Config) {
     let sink = &mut |_: &Event| ();
-    if let ControlFlow::Continue(spool @ Spool::Disk { .. }) = open_spool(env, id, sink).await
-        && let Err(error) =
-            download_set(env, Arc::default(), id, spool, space, run, network, sink).await
-    {
+    let ControlFlow::Continue(spool @ Spool::Disk { .. }) = open_spool(env, id, sink).await else {
+        return;
+    };
+
+    let download = async {
+        download_set(Visit::start(env, network, run).await?, id, spool, space, sink).await
+    };
+    if let Err(error) = download.await {
         tracing::debug!(%error, "a set is not fetched in advance");
     }
 }
@@ -91,28 +97,26 @@ async fn open_spool(env: &Env, id: &str, sink: &mut dyn EventSink) -> ControlFlo
 }
 
 async fn download_set(
-    env: &Env,
-    incoming: Arc<Incoming>,
+    visit: Visit,
     id: &str,
     spool: Spool,
     space: u64,
-    run: RunInfo,
-    network: &Config,
     sink: &mut dyn EventSink,
 ) -> Result<(Spool, Manifest), SharingError> {
     let hash = hash_in(id).ok_or_else(|| malformed(id))?;
-    let visit = Visit::start_with(env, network, run, incoming).await?;
     let mut download =
-        Download::new(env, &visit, hash, Progress::new(kind_of(id), Patience::Endless, sink));
+        Download::new(&visit, hash, Progress::new(kind_of(id), Patience::Endless, sink));
     let manifest =
         download.index(0, |bytes| (Hash::of(bytes) == hash).then(|| Manifest::read(bytes)));
     let manifest = manifest.await?.ok_or_else(|| malformed(id))?;
+
     let hashes: Vec<Hash> = manifest.hashes().map(Hash).collect();
     let verifies = |number: usize, piece: &[u8]| hashes.get(number) == Some(&Hash::of(piece));
     let len = manifest.content_len();
     if len > space {
         return Err(SharingError::NoRoom(std::io::ErrorKind::QuotaExceeded.into()));
     }
+
     let spool = download.pieces(spool, len, Some(&manifest), &verifies).await;
     visit.end().await;
     Ok((spool?, manifest))

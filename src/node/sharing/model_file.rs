@@ -72,8 +72,7 @@ pub(crate) async fn fetch_to_memory(
 ) -> Result<Bytes, SharingError> {
     let visit = Visit::start(env, network, run).await?;
     let spool = Spool::Memory(Vec::new());
-    let fetched =
-        download_into(env, spool, &visit, blob, Patience::WhileOffered, |_, _| {}, sink).await;
+    let fetched = download_into(spool, &visit, blob, Patience::WhileOffered, |_, _| {}, sink).await;
     visit.end().await;
     fetched
 }
@@ -91,13 +90,12 @@ async fn download(
     match Spool::open(env, &id, || kept_model(env, blob), sink).await {
         ControlFlow::Break(file) => Ok(file),
         ControlFlow::Continue(spool) => {
-            download_into(env, spool, visit, blob, patience, keep, sink).await
+            download_into(spool, visit, blob, patience, keep, sink).await
         }
     }
 }
 
 async fn download_into(
-    env: &Env,
     spool: Spool,
     visit: &Visit,
     blob: BlobRef,
@@ -105,8 +103,7 @@ async fn download_into(
     keep: impl FnOnce(&Bytes, &mut dyn EventSink),
     sink: &mut dyn EventSink,
 ) -> Result<Bytes, SharingError> {
-    let mut download =
-        Download::new(env, visit, blob.hash, Progress::new(MODEL_KIND, patience, sink));
+    let mut download = Download::new(visit, blob.hash, Progress::new(MODEL_KIND, patience, sink));
     let index = download.index(blob.size, |bytes| PieceIndex::from_bytes(blob, bytes)).await?;
     let verifies = |number: usize, piece: &[u8]| index.verifies(number, piece);
     let mut spool = download.pieces(spool, blob.size, None, &verifies).await?;

@@ -75,6 +75,7 @@ impl Serving {
         store: Arc<dyn BlobSource>,
         spec: &Spec,
         run: Option<&Run>,
+        arrival: Weak<Arrival>,
     ) -> Self {
         let set = run.and_then(served_set);
         let start = run
@@ -84,21 +85,7 @@ impl Serving {
         let baseline = spec.baseline().map(|baseline| blob_of(&baseline.file).hash);
         let demand = Arc::default();
         let log = Arc::default();
-        Self {
-            env: env.clone(),
-            store,
-            set,
-            arrival: Weak::new(),
-            start,
-            weights,
-            baseline,
-            demand,
-            log,
-        }
-    }
-
-    pub(crate) fn with_arrival(self, arrival: Weak<Arrival>) -> Self {
-        Self { arrival, ..self }
+        Self { env: env.clone(), store, set, arrival, start, weights, baseline, demand, log }
     }
 
     /// Asks the set's download, if that is still going on. The set itself would wait for what it lacks.

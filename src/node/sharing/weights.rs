@@ -18,7 +18,6 @@ use crate::{
 /// A file is read or made on the first request, because most peers never need it.
 #[derive(Debug)]
 struct ServedFile {
-    env: Env,
     hash: Hash,
     network: BackboneId,
     read: fn(&Env, &BackboneId) -> Option<Bytes>,
@@ -26,15 +25,18 @@ struct ServedFile {
     content: Mutex<Option<Bytes>>,
 }
 
-#[derive(Debug, Default)]
-pub(crate) struct ServedWeights(Vec<ServedFile>);
+#[derive(Debug)]
+pub(crate) struct ServedWeights {
+    env: Env,
+    files: Vec<ServedFile>,
+}
 
 impl ServedWeights {
     pub(crate) fn of(env: &Env, backbone: &BackboneId) -> Self {
         Self::from_networks(env, backbone.networks())
     }
 
-    /// Those that a run's result may need, and its quick model.
+    /// The networks that a run's result may need, and its quick model.
     pub(super) fn of_run(env: &Env, spec: &Spec) -> Self {
         let quick = spec.baseline().map(|baseline| baseline.file.clone());
         Self::from_networks(env, spec.networks_of_result().chain(quick))
@@ -45,34 +47,28 @@ impl ServedWeights {
         for network in networks {
             let mut add = |hash, read| {
                 let content = Mutex::default();
-                files.push(ServedFile {
-                    env: env.clone(),
-                    hash,
-                    network: network.clone(),
-                    read,
-                    content,
-                });
+                files.push(ServedFile { hash, network: network.clone(), read, content });
             };
             add(blob_of(&network).hash, cached_file);
             if let Some(blob) = compact_blob(&network) {
                 add(blob.hash, compact_file);
             }
         }
-        Self(files)
+        Self { env: env.clone(), files }
     }
 
     pub(super) fn contains(&self, hash: &Hash) -> bool {
-        self.0.iter().any(|file| file.hash == *hash)
+        self.files.iter().any(|file| file.hash == *hash)
     }
 }
 
 impl BlobSource for ServedWeights {
     fn get(&self, hash: &Hash) -> Option<Bytes> {
-        let file = self.0.iter().find(|file| file.hash == *hash)?;
+        let file = self.files.iter().find(|file| file.hash == *hash)?;
         let mut content = file.content.lock();
         // A missing file is not remembered: this machine may get it later.
         if content.is_none() {
-            *content = (file.read)(&file.env, &file.network);
+            *content = (file.read)(&self.env, &file.network);
         }
         content.clone()
     }
@@ -97,7 +93,7 @@ pub(crate) async fn fetch_network(
     fetch_model(env, run.clone(), blob_of(network), visitor, patience, sink).await
 }
 
-/// The same for several. A failure shows when they are loaded.
+/// Fetches several networks into the cache. A failure shows when they are loaded.
 pub(crate) async fn fetch_weights(
     env: &Env,
     run: &RunInfo,

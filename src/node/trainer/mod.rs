@@ -67,9 +67,9 @@ impl Trainer {
                     while queue.recv().is_ok() {}
                     return;
                 };
-                let mut worker = Worker::new(schedule, gate);
+                let mut worker = Worker::new(&env, schedule, gate);
                 if worker.prepare(&answers, by_chapter) {
-                    worker.run(&env, queue, &answers);
+                    worker.run(queue, &answers);
                 }
             });
             // Fails if the node has stopped waiting.

@@ -71,6 +71,7 @@ impl<E: Into<UnreadableError>> From<E> for StepError {
 }
 
 pub(super) struct Worker<'a> {
+    env: &'a Env,
     schedule: Schedule,
     plan: RunPlan,
     gate: &'a ComputeGate,
@@ -91,7 +92,7 @@ impl Drop for Worker<'_> {
 }
 
 impl<'a> Worker<'a> {
-    pub(super) fn new(schedule: Schedule, gate: &'a ComputeGate) -> Self {
+    pub(super) fn new(env: &'a Env, schedule: Schedule, gate: &'a ComputeGate) -> Self {
         let network = schedule.network();
         let plan = schedule.run_plan();
         let by_id = network.shards().into_iter().chain(network.feedback_shard()).collect();
@@ -100,6 +101,7 @@ impl<'a> Worker<'a> {
         let salt = RandomState::new().hash_one(());
 
         Self {
+            env,
             schedule,
             plan,
             gate,
@@ -114,12 +116,7 @@ impl<'a> Worker<'a> {
     }
 
     /// Executes commands until either channel closes.
-    pub(super) fn run(
-        mut self,
-        env: &Env,
-        queue: Receiver<Command>,
-        answers: &mpsc::Sender<Vec<Reply>>,
-    ) {
+    pub(super) fn run(mut self, queue: Receiver<Command>, answers: &mpsc::Sender<Vec<Reply>>) {
         let mut waiting = VecDeque::new();
         let mut replies = Vec::new();
         let mut has_stepped = false;
@@ -130,7 +127,7 @@ impl<'a> Worker<'a> {
             };
             let gate = self.gate;
             let (answer, speed) = match next {
-                Ok(command) => (gate.train(|| self.answer(env, command)), self.speed.report()),
+                Ok(command) => (gate.train(|| self.answer(command)), self.speed.report()),
                 Err(RecvTimeoutError::Timeout) if !gate.may_benchmark() => (None, None),
                 Err(RecvTimeoutError::Timeout) => (None, Some(gate.train(|| self.benchmark()))),
                 Err(RecvTimeoutError::Disconnected) => return,
@@ -188,7 +185,7 @@ impl<'a> Worker<'a> {
         self.speed.benchmark(self.schedule.network(), &mut self.gate.buffers(), self.gate.pool())
     }
 
-    fn answer(&mut self, env: &Env, command: Command) -> Option<Reply> {
+    fn answer(&mut self, command: Command) -> Option<Reply> {
         let trains = matches!(
             command,
             Command::Train { .. } | Command::Refresh { .. } | Command::Chapter { .. }
@@ -215,7 +212,7 @@ impl<'a> Worker<'a> {
             }
             Command::Chapter { chapter, starts } => {
                 let begin = Instant::now();
-                let Self { whole, schedule, speed, gate, .. } = self;
+                let Self { env, whole, schedule, speed, gate, .. } = self;
                 if whole.is_none() {
                     *whole = ChapterTrainer::new(env, schedule);
                 }

@@ -22,12 +22,11 @@ fn spec() -> SpecBuilder {
 fn with_worker(settings: &SpecBuilder, work: impl FnOnce(&mut Worker<'_>)) {
     let run = settings.check(Data::open("digits:80+10").unwrap()).unwrap();
     let schedule = Schedule::new(&run, 1).unwrap();
-    work(&mut Worker::new(schedule, &ComputeGate::new(Pool::new(1))));
+    work(&mut Worker::new(Env::process(), schedule, &ComputeGate::new(Pool::new(1))));
 }
 
 fn load(worker: &mut Worker<'_>, shard: ShardId, step: u64, checkpoint: Option<Bytes>) -> bool {
-    let answer = worker
-        .answer(Env::process(), Command::Load { shard, load: 1, step, begin: step, checkpoint });
+    let answer = worker.answer(Command::Load { shard, load: 1, step, begin: step, checkpoint });
     matches!(answer, Some(Reply::Loaded { ok: true, load: 1, .. }))
 }
 
@@ -38,14 +37,14 @@ fn train(worker: &mut Worker<'_>, shard: ShardId, step: u64, inputs: &[&Bytes]) 
     let feedback = None;
     let emit = true;
     let train = Command::Train { shard, load, step, inputs, feedback, emit, checkpoint };
-    worker.answer(Env::process(), train).unwrap()
+    worker.answer(train).unwrap()
 }
 
 fn refresh(worker: &mut Worker<'_>, shard: ShardId, step: u64) -> Reply {
     let load = 1;
     let inputs = Vec::new();
     let feedback = None;
-    worker.answer(Env::process(), Command::Refresh { shard, load, step, inputs, feedback }).unwrap()
+    worker.answer(Command::Refresh { shard, load, step, inputs, feedback }).unwrap()
 }
 
 #[track_caller]
@@ -134,7 +133,7 @@ fn only_the_next_step_of_the_load_is_done() {
         let shard = LOWEST;
         let load = 9;
         let other = Command::Train { shard, load, step: 1, inputs, feedback, emit, checkpoint };
-        is_refused(&worker.answer(Env::process(), other).unwrap(), 1);
+        is_refused(&worker.answer(other).unwrap(), 1);
         trained(train(worker, LOWEST, 1, &[]));
     });
 }
@@ -185,7 +184,7 @@ fn a_table_of_another_step_is_refused() {
             let emit = true;
             let checkpoint = false;
             let train = Command::Train { shard, load, step, inputs, feedback, emit, checkpoint };
-            worker.answer(Env::process(), train).unwrap()
+            worker.answer(train).unwrap()
         };
         for of in [8, 0] {
             let done = with_table(of);
