@@ -229,7 +229,7 @@ impl Member {
                 self.greet(host_state, sink);
                 if let Some(round) = &host_state.round
                     && self.state.answered.as_ref() != Some(&round.key)
-                    && let Some(invited) = self.answer(round, sink).await
+                    && let Some(invited) = self.answer(round, sink).await?
                 {
                     self.trained = Some(round.key.clone());
                     self.last_notes.model.clear();
@@ -398,7 +398,9 @@ impl Member {
                 self.state.delivery = Some(blob);
                 self.net.post(encoded(&self.state));
             }
-            Err(error) if self.state.delivery.is_none() => return Err(error),
+            Err(error) if error.is_cancelled() || self.state.delivery.is_none() => {
+                return Err(error);
+            }
             Err(error) => sink.on_note(
                 NoteKind::Status,
                 &format!("the latest changes were not handed over: {error}"),
@@ -408,28 +410,42 @@ impl Member {
     }
 
     /// Loads a round's run if this machine belongs in it, tells the host, and waits for the start.
-    async fn answer(&mut self, round: &Round, sink: &mut dyn EventSink) -> Option<Invited> {
+    async fn answer(
+        &mut self,
+        round: &Round,
+        sink: &mut dyn EventSink,
+    ) -> Result<Option<Invited>, JoinError> {
         let belongs = match self.photos {
             Some(_) => round.photos.contains_key(&self.id),
             None => !round.is_federated,
         };
-        let loaded = if belongs { Some(self.load(round, sink).await) } else { None };
+        let mut invited = None;
+        let mut failure = None;
+        if belongs {
+            match self.load(round, sink).await {
+                Ok(loaded) => invited = Some(loaded),
+                Err(error) if error.is_cancelled() => return Err(error),
+                Err(error) => failure = Some(error),
+            }
+        }
         self.state.answered = Some(round.key.clone());
         self.net.post(encoded(&self.state));
-        let failed = |error: &JoinError| {
-            // A training that has its scores is over, so nobody misses this machine.
-            if round.scores.is_none() {
-                sink.on_note(
-                    NoteKind::Status,
-                    &format!("this machine cannot take part in this training: {error}"),
-                );
-            }
-        };
-        let invited = loaded?.inspect_err(failed).ok()?;
-        let is_decided = |host: &HostView| host.is_silent || !host.holds(&round.key);
-        drop(timeout(MAX_HOLD, self.host.wait_for(is_decided)).await);
+
+        // A training that has its scores is over, so nobody misses this machine.
+        if let Some(error) = failure
+            && round.scores.is_none()
+        {
+            let text = format!("this machine cannot take part in this training: {error}");
+            sink.on_note(NoteKind::Status, &text);
+        }
+        if invited.is_none() {
+            return Ok(None);
+        }
+
+        let decided = self.host.wait_for(|host| host.is_silent || !host.holds(&round.key));
+        drop(timeout(MAX_HOLD, decided).await);
         self.last_notes.photos.clear();
-        (!self.host.borrow().has_withdrawn(&round.key)).then_some(invited)
+        Ok(if self.host.borrow().has_withdrawn(&round.key) { None } else { invited })
     }
 
     /// The host has said that the run exists, so one search that misses it proves nothing.
