@@ -34,7 +34,7 @@ pub(super) struct ChapterInputs<'a> {
 /// How much of a chapter an audit recomputes.
 #[derive(Clone, Copy)]
 pub(super) struct Scope {
-    /// If not, only the first.
+    /// Whether all layers are recomputed, or only the first.
     pub(super) has_all_layers: bool,
     /// The only branch that is needed, if any.
     pub(super) branch: Option<u16>,
@@ -58,6 +58,7 @@ pub(super) fn recompute(
         scorer.turn();
         proceed()
     };
+
     // The activations of one branch are what its trainer has held, too.
     let is_online_branch = scope.branch.is_some() && spec.activations == ActivationKind::Online;
     let layers = if scope.has_all_layers {
@@ -65,6 +66,7 @@ pub(super) fn recompute(
     } else {
         Some(1)
     };
+
     let ((ends, bytes), changes) = if let Some(layers) = layers {
         let sequential = ByLayers {
             schedule,

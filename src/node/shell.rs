@@ -1,4 +1,6 @@
 //! Routes state machine outputs to the node's components, and their events back as inputs.
+//!
+//! Rule: a fetched blob is stored before the state machine learns of it.
 
 use std::{
     path::PathBuf,
@@ -70,9 +72,12 @@ impl Shell {
     }
 
     pub(super) fn report_fetches(&mut self) {
-        if let Some(arrival) = self.arrival.upgrade().filter(|_| self.completion.model().is_none())
+        if let Some(arrival) = self.arrival.upgrade()
+            && self.completion.model().is_none()
         {
-            arrival.take_notes().into_iter().for_each(|message| self.reporter.note(message));
+            for message in arrival.take_notes() {
+                self.reporter.note(message);
+            }
         }
         if !self.completion.is_about_to_end() {
             for (peer, what) in self.fetches.take_new() {
@@ -94,7 +99,8 @@ impl Shell {
             | Output::Train { .. }
             | Output::Refresh { .. }
             | Output::Merge { .. } => match command(output, &self.store) {
-                Ok(command) => command.map_or(Ok(()), |command| self.trainer.command(command))?,
+                Ok(Some(command)) => self.trainer.command(command)?,
+                Ok(None) => {}
                 Err(inputs) => return Ok(inputs),
             },
             Output::Unload { shard } => self.trainer.command(Command::Unload { shard })?,
@@ -129,7 +135,9 @@ impl Shell {
             Output::Diverged => {
                 // Spares peers the failure timeout: they take over and diverge as well.
                 self.net.broadcast(Message::Goodbye);
-                self.completion.data().into_iter().try_for_each(|data| data.check())?;
+                if let Some(data) = self.completion.data() {
+                    data.check()?;
+                }
                 let diverged = self.diverged.take().map(NodeError::from);
                 return Err(diverged.unwrap_or(NodeError::Stopped("trainer")));
             }
@@ -175,7 +183,9 @@ impl Shell {
             self.completion.retract();
             self.reporter.note("another machine sent a false quick model, which is now replaced");
         }
-        outcome.note.into_iter().for_each(|message| self.reporter.note(message));
+        if let Some(note) = outcome.note {
+            self.reporter.note(note);
+        }
         self.reporter.scores(outcome.score.as_slice());
         state.on_fit(outcome.news);
         Ok(outcome
@@ -185,12 +195,10 @@ impl Shell {
     }
 
     fn notify(&mut self, notice: Notice) {
-        if let Notice::PeerJoined { .. } = notice {
-            self.bundles.enable(false);
-        }
         if let Notice::Corrected { .. } = notice {
             self.completion.retract();
         } else if let Notice::PeerJoined { peer, role } = notice {
+            self.bundles.enable(false);
             self.store.set_observer(peer, matches!(role, Role::Observer | Role::Onlooker));
         } else if let Notice::PeerLeft { peer, .. } = notice {
             self.store.set_observer(peer, false);
@@ -214,11 +222,12 @@ impl Shell {
             Reply::Speed(speed) => Input::Speed(speed),
             Reply::Chapter { chapter, ends, took } => {
                 self.reporter.whole_chapter(chapter, ends.len(), took);
-                let keep = |BranchEnd { blob: (blob, bytes), loss_micro }| {
+                let mut stored = Vec::new();
+                for BranchEnd { blob: (blob, bytes), loss_micro } in ends {
                     self.store.insert(blob.hash, bytes);
-                    (blob, loss_micro)
-                };
-                state.on_whole_chapter(&Vec::from_iter(ends.into_iter().map(keep)));
+                    stored.push((blob, loss_micro));
+                }
+                state.on_whole_chapter(&stored);
                 Input::Wakeup
             }
             Reply::Refreshed { shard, load, step, batch: (batch, bytes) } => {
@@ -279,7 +288,11 @@ impl Shell {
 
     /// A node whose named store has failed leaves, but in the last chapter it gets the model first.
     fn leave_without_store(&self) -> Option<Input> {
-        let plan = self.persistence.has_failed().then(|| self.spec.run_plan())?;
+        if !self.persistence.has_failed() {
+            return None;
+        }
+
+        let plan = self.spec.run_plan();
         let last = plan.chapter_start(plan.chapters() - 1);
         let is_ending = self.persistence.kept().iter().any(|step| *step >= last);
         (!is_ending || self.completion.model().is_some()).then_some(Input::Leave)
@@ -304,8 +317,10 @@ impl Shell {
         found: Result<Vec<TaskResult>, JoinError>,
     ) -> Result<Vec<Input>, NodeError> {
         let found = found.map_err(|error| failed("scoring", &error))?;
-        let inputs = found.into_iter().map(|result| self.on_task_result(result));
-        let mut inputs: Vec<_> = inputs.filter_map(Result::transpose).collect::<Result<_, _>>()?;
+        let mut inputs = Vec::new();
+        for result in found {
+            inputs.extend(self.on_task_result(result)?);
+        }
         if inputs.contains(&Input::Assembled) {
             inputs.extend(self.leave_without_store());
         }
@@ -366,7 +381,8 @@ impl Shell {
         if let Some(path) = &self.rescued {
             self.reporter.saved(path, model);
         }
-        let folder = self.persistence.folder().filter(|_| self.store.is_durable());
+
+        let folder = if self.store.is_durable() { self.persistence.folder() } else { None };
         self.reporter.time(self.trainer.spent());
         self.reporter.done(model, self.net.traffic(), folder);
         if self.out.is_none() && self.rescued.is_none() {
@@ -385,6 +401,7 @@ impl Shell {
         if let Some(error) = self.persistence.take_failure() {
             return Err(error.into());
         }
+
         let snapshot = state.snapshot();
         // In no file, no store, and no other node.
         let is_nowhere = self.out.is_none() && self.persistence.is_missing() && is_alone(&snapshot);
@@ -416,10 +433,7 @@ fn failed(task: &'static str, error: &JoinError) -> NodeError {
     NodeError::Panicked(task)
 }
 
-// FOLDED: Converts network events to state machine inputs.
-// FOLDED: Rule: a fetched blob is stored before the state machine learns of it.
-
-/// Returns the event as the error if it does not concern the state machine.
+/// Converts a network event to an input. Returns the event as the error if it does not concern the state machine.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the caller handles all other events")]
 pub(crate) fn input_of(event: Event, store: &BlobStore) -> Result<Input, Box<Event>> {
     Ok(match event {
@@ -437,12 +451,10 @@ pub(crate) fn input_of(event: Event, store: &BlobStore) -> Result<Input, Box<Eve
     })
 }
 
-// FOLDED: Converts state machine outputs to trainer commands, resolving hashes to blobs.
-
-/// `None` if the output is not a job. If a blob is lost, the error holds the inputs that report the
-/// loss and fail the job.
+/// Converts an output to a trainer command, resolving hashes to blobs; `None` if the output is not a job.
+/// If a blob is lost, the error holds the inputs that report the loss and fail the job.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the shell handles all other outputs")]
-pub(super) fn command(job: Output, store: &BlobStore) -> Result<Option<Command>, Vec<Input>> {
+fn command(job: Output, store: &BlobStore) -> Result<Option<Command>, Vec<Input>> {
     let lost = |failure: Input| move |hash| vec![Input::Lost { hash }, failure];
     Ok(Some(match job {
         Output::Load { shard, load, step, begin, checkpoint } => {
@@ -470,8 +482,8 @@ pub(super) fn command(job: Output, store: &BlobStore) -> Result<Option<Command>,
     }))
 }
 
-/// A lost start is left out, so that the trainer fails the chapter.
-pub(super) fn whole_chapter(job: &WholeChapter, store: &BlobStore) -> Command {
+/// The command for a whole chapter. A lost start is left out, so that the trainer fails the chapter.
+fn whole_chapter(job: &WholeChapter, store: &BlobStore) -> Command {
     let starts =
         job.starts.iter().filter_map(|start| Some((*start, store.read(&start.blob.hash)?)));
     Command::Chapter { chapter: job.chapter, starts: starts.collect() }

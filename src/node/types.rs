@@ -10,7 +10,6 @@ use crate::{
     env::Env,
     spec::{Run, Spec},
     store::{Disk, Durability},
-    system::pool::Pool,
 };
 
 /// A node's local settings, other than those of the network.
@@ -71,13 +70,14 @@ pub enum Ending {
     Interrupted,
 }
 
+/// What a node has of its run.
 #[derive(Clone, Debug)]
 pub(crate) enum Inputs {
     Whole(Box<Run>),
     /// The run is complete. The node gets, keeps and serves its model, and has no data.
     ModelOnly {
         spec: Box<Spec>,
-        /// For training and testing, by a peer's word.
+        /// The numbers of training and test samples, by a peer's word.
         samples: Option<(u32, u32)>,
     },
 }
@@ -101,13 +101,14 @@ impl From<Run> for Inputs {
     }
 }
 
+/// What a node starts with.
 #[derive(Debug)]
 pub(crate) struct Launch {
     pub(crate) inputs: Inputs,
     pub(crate) is_demonstration: bool,
     /// Checkpoints that were fetched from an archive.
     pub(crate) fetched: Vec<(Checkpoint, Bytes)>,
-    /// The download of its photos, if that may still be going on.
+    /// The download of the run's photos, if that may still be going on.
     pub(crate) arrival: Weak<Arrival>,
 }
 

@@ -12,7 +12,7 @@ fn run(settings: SpecBuilder) -> (Spec, AboutData) {
     run_on("digits:2000+200", settings)
 }
 
-/// The same on other data.
+/// A run of these settings on other data.
 fn run_on(data: &str, settings: SpecBuilder) -> (Spec, AboutData) {
     let run = settings.check(Data::open(data).unwrap()).unwrap();
     let data = crate::node::description::about_data(&run);

@@ -7,12 +7,9 @@ mod start;
 #[cfg(test)]
 mod tests;
 
-use std::{collections::VecDeque, fmt, ops::ControlFlow, sync::Arc, time::Duration};
+use std::{collections::VecDeque, fmt, ops::ControlFlow, time::Duration};
 
-use ffp2p_proto::{
-    Input, Message, Output, Snapshot, State, Time,
-    phases::{Seat, Standing},
-};
+use ffp2p_proto::{Input, Message, Output, Snapshot, State, Time, phases::Standing};
 use tokio::{
     sync::{mpsc, watch},
     task::JoinError,
@@ -25,12 +22,12 @@ use super::{
     peers::{
         capacity::Capacity,
         departure::{Departure, Dismissal, Finished, Fits, JOIN_WINDOW, NodeStatus, OwnState},
+        job_share::JobShare,
         joiners::Joiners,
         other_runs::{Answer, Reaction},
         seating::Seating,
     },
     reporting::is_alone,
-    sharing::Arrival,
     shell::Shell,
     trainer::Reply,
     types::{Control, Ending},
@@ -38,7 +35,6 @@ use super::{
 use crate::{
     events::{Note, PROGRESS, Topic},
     model::{Model, eval_event},
-    node::peers::job_share::JobShare,
     store::kept::summary::Summary,
     system::activity::Working,
 };
@@ -95,10 +91,10 @@ pub struct Node {
     siblings: mpsc::Receiver<ffp2p_proto::NodeId>,
     started: Instant,
     finished: bool,
-    /// The runs that it may move to.
+    /// The runs that the node may move to.
     fits: Option<Fits>,
     own_state: watch::Sender<OwnState>,
-    /// Until the run is complete.
+    /// Keeps the machine awake until the run is complete.
     working: Option<Working>,
     departure: Option<Departure>,
     /// `None` if the node runs on its caller's runtime. The last field, so that it outlives the others.
@@ -148,11 +144,11 @@ impl Node {
         self,
         controls: mpsc::Receiver<Control>,
     ) -> Result<Option<Model>, NodeError> {
-        let model = |node: &mut Self| {
+        self.run_to_end(controls, |node| {
             node.shell.ending(&node.state)?;
             Ok(node.shell.completion.read_model(node.state.snapshot().provenance).transpose()?)
-        };
-        self.run_to_end(controls, model).await
+        })
+        .await
     }
 
     /// As [`Node::train`], without a channel for requests.
@@ -185,10 +181,9 @@ impl Node {
     fn finished_run(&self) -> Option<Box<Finished>> {
         let snapshot = self.state.snapshot();
         let mut summary = Summary::default();
-        snapshot
-            .scores
-            .iter()
-            .for_each(|score| summary.apply(&eval_event(&self.shell.spec, score)));
+        for score in &snapshot.scores {
+            summary.apply(&eval_event(&self.shell.spec, score));
+        }
         let checkpoints = self.shell.completion.read_checkpoints()?;
         Some(Box::new(Finished { checkpoints, provenance: snapshot.provenance, summary }))
     }
@@ -198,7 +193,7 @@ impl Node {
             let text = if self.shell.completion.model().is_some() { WITHDRAWN } else { STOPPED };
             self.shell.reporter.note(Note::about(Topic::Stopped, text));
         }
-        self.depart((!is_last).then_some(Departure::Recalled(None)));
+        self.depart(if is_last { None } else { Some(Departure::Recalled(None)) });
     }
 
     /// Leaves without handing anything over.
@@ -212,10 +207,14 @@ impl Node {
         self.shell.completion.data().is_some()
     }
 
-    /// Whether it has or copies all photos of a tuning. Most helpers fetch only those that they read.
+    /// Whether the node has or copies all photos of a tuning. Most helpers fetch only those that they read.
     fn is_keeper(&self) -> bool {
-        let has_only_some = |it: Arc<Arrival>| it.unfinished().is_some() && !it.is_copying();
-        self.shell.spec.streams_photos() && !self.shell.arrival.upgrade().is_some_and(has_only_some)
+        self.shell.spec.streams_photos()
+            && self
+                .shell
+                .arrival
+                .upgrade()
+                .is_none_or(|arrival| arrival.unfinished().is_none() || arrival.is_copying())
     }
 
     fn publish_state(&mut self) {
@@ -256,6 +255,7 @@ impl Node {
         // The network's first event has the addresses for `ready`, which no other report may overtake.
         let listening = self.events.recv().await;
         self.on_network(listening)?;
+
         let mut recalled = std::pin::pin!(recalled);
         let mut progress = ticks();
         let mut stop_requests = 0;
@@ -267,6 +267,7 @@ impl Node {
             if timer.deadline() != wakeup {
                 timer.as_mut().reset(wakeup);
             }
+
             tokio::select! {
                 Some(control) = controls.recv() => {
                     stop_requests += u32::from(control == Control::Stop);
@@ -328,6 +329,7 @@ impl Node {
             self.shell.reporter.note(REPLICA_ONLY);
             return Ok(());
         }
+
         let input = match control {
             Control::Stop | Control::Abandon => {
                 let note = "leaving: handing over shards; press Ctrl-C again to stop at once";
@@ -374,12 +376,16 @@ impl Node {
         self.publish_state();
         self.state.note_machines(&self.shell.net.machines());
         self.shell.bundles.enable(self.state.trains_alone());
+
         let arrival = self.shell.arrival.upgrade();
         self.state.set_downloading(arrival.as_ref().is_some_and(|arrival| arrival.is_copying()));
-        if let Some(arrival) = arrival.filter(|arrival| arrival.unfinished().is_some()) {
+        if let Some(arrival) = arrival
+            && arrival.unfinished().is_some()
+        {
             let steps = self.shell.spec.network.steps;
             arrival.set_trained(snapshot.shards.iter().all(|shard| shard.done >= steps));
         }
+
         // Only a newcomer gives way: peers may lie about their age.
         if self.started.elapsed() < JOIN_WINDOW {
             self.capacity.ask(&self.shell.net);
@@ -388,8 +394,11 @@ impl Node {
                 return Err(NodeError::Full);
             }
         }
-        let may_end = self.joiners.release() && self.shell.completion.model().is_some();
-        self.handle(may_end.then_some(Input::Assembled))
+
+        if self.joiners.release() && self.shell.completion.model().is_some() {
+            self.handle([Input::Assembled])?;
+        }
+        Ok(())
     }
 
     fn report_progress(&mut self, snapshot: &Snapshot) {
@@ -398,19 +407,22 @@ impl Node {
         // Peers must not take a node that fetches the model for one that has work to give.
         let permille = if self.has_data() { progress.permille } else { 1000 };
         self.shell.net.describe(ffp2p_net::Progress { permille, ..progress });
+
         // The nodes of one host do not use its Wi-Fi.
         self.state.set_wireless(self.is_wireless && self.shell.net.has_met_other_host());
         let paces = self.state.paces();
-        if let Some(link) =
-            paces.iter().find(|pace| pace.peer == self.shell.net.id()).and_then(|pace| pace.link)
+        if let Some(own) = paces.iter().find(|pace| pace.peer == self.shell.net.id())
+            && let Some(link) = own.link
         {
             self.shell.net.set_link(link);
         }
-        let seat = self.seating.update(&self.shell.net, &paces, snapshot.peers.len());
-        let seat = seat.map(|seat| Seat { is_keeper: self.is_keeper(), ..seat });
+
+        let seat =
+            self.seating.update(&self.shell.net, &paces, snapshot.peers.len(), self.is_keeper());
         let prepared = self.job_share.prepared();
         self.own_state
             .send_modify(|state| *state = OwnState { progress, prepared, seat, ..*state });
+
         self.shell.reporter.set_spans_hosts(self.shell.net.has_met_other_host());
         self.shell.reporter.paces(&paces);
         self.shell.reporter.time(self.shell.trainer.spent());

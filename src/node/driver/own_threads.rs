@@ -28,7 +28,7 @@ const STACK_BYTES: usize = 8 << 20;
 /// Bounds the wait for background tasks after a failed start.
 const MAX_CLOSING_POLLS: usize = 20;
 
-/// Dropping it cancels the job.
+/// The runtime of a job's node. Dropping it cancels the job.
 #[derive(Debug)]
 pub(super) struct OwnThreads {
     control: JobControl,
@@ -42,13 +42,12 @@ impl OwnThreads {
     ) -> Result<T, NodeError> {
         let runtime = Arc::clone(&self.runtime);
         let (running, ended) = oneshot::channel::<()>();
-        let work = move || {
-            let _running = running;
-            work(runtime.handle())
-        };
         let thread = thread::Builder::new()
             .stack_size(STACK_BYTES)
-            .spawn(work)
+            .spawn(move || {
+                let _running = running;
+                work(runtime.handle())
+            })
             .map_err(NodeError::NoThread)?;
         // Nothing is sent: the channel closes when the work returns or panics.
         let _ = ended.await;
@@ -63,7 +62,7 @@ impl Drop for OwnThreads {
 }
 
 impl Node {
-    /// The node that `launch` makes, which may block.
+    /// Runs `launch` on a thread of its own, where it may block, and where the job's control can pause or cancel it.
     pub(crate) async fn on_own_threads<F>(
         env: Env,
         launch: impl FnOnce(Env) -> F,
@@ -98,9 +97,9 @@ impl Node {
             result(&mut node)
         };
         let Some(threads) = threads else { return work(controls).await };
-        let job = threads.control.clone();
+
         let (sender, merged) = mpsc::channel(1);
-        threads.runtime.handle().spawn(merge_controls(job, controls, sender));
+        threads.runtime.handle().spawn(merge_controls(threads.control.clone(), controls, sender));
         // If the caller drops this future, the node is dropped too, without handing its work over.
         let (_waiting, dropped) = oneshot::channel::<()>();
         let work = async {

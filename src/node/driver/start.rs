@@ -135,13 +135,8 @@ impl Node {
         let schedule = inputs.run().map(|run| Schedule::new_in(env, run, threads)).transpose()?;
         let schedule = schedule.map(|schedule| schedule.with_random_starts(random_starts.clone()));
 
-        let blobs = Serving::new(
-            env,
-            Arc::<BlobStore>::clone(&store),
-            &spec,
-            inputs.run(),
-            arrival.clone(),
-        );
+        let source = Arc::clone(&store);
+        let blobs = Serving::new(env, source, &spec, inputs.run(), arrival.clone());
         let exits = config.exit_when_done;
         let joiners = Joiners::new(if exits { blobs.demand() } else { None });
         let fetches = blobs.log();

@@ -20,7 +20,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(super) struct OwnerState {
-    /// The networks that it serves, as soon as it knows them.
+    /// The networks that the owner serves, as soon as it knows them.
     pub(super) weights: Option<BackboneId>,
     /// The id of the data set that its run will have, if that is known already and the helper that reads it is to keep the set.
     pub(super) photos: Option<String>,
@@ -30,10 +30,10 @@ pub(super) struct OwnerState {
     pub(super) rounding: Rounding,
     /// The backbone with which helpers are to measure their speed, and post it.
     pub(super) timed: Option<BackboneId>,
-    /// Those of the helper that reads it.
+    /// The leases of the helper that reads this state.
     pub(super) leases: Vec<BlobRef>,
     pub(super) has_ended: bool,
-    /// The progress of its whole job.
+    /// The progress of the owner's whole job.
     #[serde(default)]
     pub(super) permille: u16,
 }
@@ -45,8 +45,12 @@ impl OwnerState {
 
     /// The well-formed pieces among the leases.
     pub(super) fn pieces(&self, format: PieceFormat) -> Vec<BlobRef> {
-        let is_sound = |piece: &BlobRef| format.allows(piece.size);
-        self.leases.iter().copied().filter(is_sound).take(PieceLeases::MAX_LEASES).collect()
+        self.leases
+            .iter()
+            .copied()
+            .filter(|piece| format.allows(piece.size))
+            .take(PieceLeases::MAX_LEASES)
+            .collect()
     }
 
     /// Whether this machine would compute the same features.
@@ -56,10 +60,10 @@ impl OwnerState {
     }
 }
 
-/// A helper posts it once it is ready.
+/// What a helper posts once it is ready.
 #[derive(Debug, Deserialize, Serialize)]
 pub(super) struct HelperState {
-    /// That of the results.
+    /// The task to which the results belong.
     #[serde(rename = "backbone")]
     pub(super) task: Task,
     pub(super) results: Vec<PieceResult>,

@@ -60,6 +60,7 @@ pub(crate) async fn help(
     else {
         return false;
     };
+
     let (sender, states) = watch::channel(None);
     let mut tasks = JoinSet::new();
     let leaving = until_gone(events, owner);
@@ -72,6 +73,7 @@ pub(crate) async fn help(
             has_ended = following => has_ended,
         }
     });
+
     let space = space.min(disk_room(&scratch_folder(env)));
     let mut helper = Helper { env, preparation, network: &network, space, states };
     let loaded = helper.load(&net, pool, sink).await;
@@ -105,7 +107,7 @@ struct Helper<'a> {
 }
 
 impl Helper<'_> {
-    /// `None` if the owner has no work after all. An error says why this machine cannot help.
+    /// The owner's work; `None` if it has none after all. An error says why this machine cannot help.
     async fn load(
         &mut self,
         net: &Handle,
@@ -119,15 +121,9 @@ impl Helper<'_> {
         let Some(Task::Answers { model, is_fast }) = state.and_then(|state| state.task) else {
             return Ok(None);
         };
-        let loaded = model::load(
-            self.env,
-            &self.preparation.as_helper(),
-            model,
-            is_fast,
-            self.network,
-            sink,
-        )
-        .await;
+
+        let job = self.preparation.as_helper();
+        let loaded = model::load(self.env, &job, model, is_fast, self.network, sink).await;
         Ok(Some(Work::for_answers(self.env, loaded.map_err(|error| error.to_string())?, model)))
     }
 
@@ -137,7 +133,7 @@ impl Helper<'_> {
         pool: &Arc<Pool>,
         sink: &mut dyn EventSink,
     ) -> Result<Option<Work>, String> {
-        // The first is known while the owner still reads its files.
+        // The networks are known while the owner still reads its files.
         let Some(weights) = self.fetch_named(|state| state.weights.as_ref(), sink).await? else {
             return Ok(None);
         };
@@ -147,34 +143,27 @@ impl Helper<'_> {
         let next =
             self.fetch_named(|state| state.timed.as_ref().or(state.backbone()), sink).await?;
         let is_timed = self.states.borrow().as_ref().is_some_and(|state| state.timed.is_some());
-        if let Some(timed) = next.filter(|_| is_timed) {
-            post(
-                net,
-                &measure(
-                    self.env,
-                    net,
-                    self.preparation.announcer,
-                    timed,
-                    Arc::clone(pool),
-                    self.space,
-                )
-                .await,
-            );
+        if is_timed && let Some(timed) = next {
+            let owner = self.preparation.announcer;
+            let speed = measure_speed(self.env, net, owner, timed, Arc::clone(pool), self.space);
+            post(net, &speed.await);
         }
+
         let Some(id) = self.fetch_named(OwnerState::backbone, sink).await? else {
             return Ok(None);
         };
         Work::for_features(self.env, &id).map(Some).map_err(|error| error.to_string())
     }
 
-    /// `None` if the owner has gone first.
+    /// The owner's first state that `is_ready`; `None` if the owner has gone before that.
     async fn wait_for(
         &mut self,
         is_ready: impl Fn(&OwnerState) -> bool,
         sink: &mut dyn EventSink,
     ) -> Result<Option<OwnerState>, String> {
-        let is_ready = |state: &Option<OwnerState>| state.as_ref().is_some_and(&is_ready);
-        let waiting = async { self.states.wait_for(is_ready).await.ok()?.clone() };
+        let waiting = async {
+            self.states.wait_for(|state| state.as_ref().is_some_and(&is_ready)).await.ok()?.clone()
+        };
         let reminder = format!("{}; waiting for it", self.preparation);
         let state = remind_during(waiting, reminder, sink).await;
         if state.as_ref().is_some_and(|state| !state.is_compatible()) {
@@ -245,21 +234,20 @@ async fn follow(
     false
 }
 
-// FOLDED: A helper times its processor and its link, and states its room, for an owner that plans by `--time`.
-
-const BLOB_BYTES: u32 = 128 << 10;
-const MAX_ROUNDS: u32 = 64;
-const TIMED: Duration = Duration::from_secs(1);
+const LINK_TEST_BYTES: u32 = 128 << 10;
+const LINK_TEST_ROUNDS: u32 = 64;
+const LINK_TEST_TIME: Duration = Duration::from_secs(1);
 
 /// The hash of a blob of ones. Released owners serve no other, such as the zeros of a run's speed tests.
-const HASH: &str = "246283d298de53912c39d32bbf2e4d8025497ecc49deaeecc2b7d322cec09305";
+const LINK_TEST_HASH: &str = "246283d298de53912c39d32bbf2e4d8025497ecc49deaeecc2b7d322cec09305";
 
-/// What the owner serves for it.
-pub(super) fn blob(hash: &Hash) -> Option<Bytes> {
-    (Hash::from_hex(HASH)? == *hash).then(|| vec![1; BLOB_BYTES as usize].into())
+/// The blob that the owner serves so that helpers can time their links.
+pub(super) fn link_test_blob(hash: &Hash) -> Option<Bytes> {
+    (Hash::from_hex(LINK_TEST_HASH)? == *hash).then(|| vec![1; LINK_TEST_BYTES as usize].into())
 }
 
-pub(super) async fn measure(
+/// Times this machine's processor and link, and states its room, for an owner that plans by `--time`.
+async fn measure_speed(
     env: &Env,
     net: &Handle,
     owner: NodeId,
@@ -271,13 +259,14 @@ pub(super) async fn measure(
     let timed =
         move || Some(Backbone::cached_in(&env, &id).ok()?.steady_seconds_per_photo(&pool, &id));
     let seconds_per_photo = spawn_blocking(timed).await.ok()??;
+
     let began = Instant::now();
     let mut rounds = 0;
-    while rounds < MAX_ROUNDS && began.elapsed() < TIMED {
-        net.fetch_part(owner, Hash::from_hex(HASH)?, 0, BLOB_BYTES).await.ok()?;
+    while rounds < LINK_TEST_ROUNDS && began.elapsed() < LINK_TEST_TIME {
+        net.fetch_part(owner, Hash::from_hex(LINK_TEST_HASH)?, 0, LINK_TEST_BYTES).await.ok()?;
         rounds += 1;
     }
-    let bytes_per_second = f64::from(rounds * BLOB_BYTES) / began.elapsed().as_secs_f64();
+    let bytes_per_second = f64::from(rounds * LINK_TEST_BYTES) / began.elapsed().as_secs_f64();
     Some(HelperSpeed {
         seconds_per_photo,
         bytes_per_second,
@@ -292,7 +281,7 @@ mod tests {
 
     #[test]
     fn the_blob_has_its_hash() {
-        let hash = Hash::from_hex(HASH).unwrap();
-        assert_eq!(Hash::of(&blob(&hash).unwrap()), hash);
+        let hash = Hash::from_hex(LINK_TEST_HASH).unwrap();
+        assert_eq!(Hash::of(&link_test_blob(&hash).unwrap()), hash);
     }
 }

@@ -42,9 +42,9 @@ pub(crate) struct PhotoOwner {
     team: Team,
     /// For a job that applies a model.
     model: Option<ServedModel>,
-    /// They change if the photos get other networks than expected.
+    /// The served networks, which change if the photos get other networks than expected.
     weights: Mutex<Option<(BackboneId, Arc<ServedWeights>)>>,
-    /// With the id of their set, which changes if the folder is read again.
+    /// The served photos, with the id of their set, which changes if the folder is read again.
     photos: Mutex<Option<(String, Option<Arc<ServedSet>>)>>,
     names: Mutex<BTreeMap<NodeId, String>>,
     /// The peers that have asked for the data set.
@@ -55,7 +55,7 @@ pub(crate) struct PhotoOwner {
 struct Peer {
     /// The features that are on their way, by piece.
     fetching: BTreeMap<Hash, Incoming>,
-    /// Whether it has posted a helper's state.
+    /// Whether the peer has posted a helper's state.
     is_helping: bool,
 }
 
@@ -65,7 +65,7 @@ struct Incoming {
     features: BlobRef,
 }
 
-/// The limit on connections bounds them.
+/// The connected peers. The limit on connections bounds their number.
 type Peers = BTreeMap<NodeId, Peer>;
 
 /// The helpers that will keep this set in the run, and so fetch it in advance.
@@ -81,7 +81,7 @@ impl BlobSource for PhotoOwner {
     fn get(&self, hash: &Hash) -> Option<Bytes> {
         self.team
             .inputs(hash)
-            .or_else(|| helper::blob(hash))
+            .or_else(|| helper::link_test_blob(hash))
             .or_else(|| self.model.as_ref()?.get(hash))
             .or_else(|| self.served_weights()?.get(hash))
     }
@@ -101,7 +101,7 @@ impl BlobSource for PhotoOwner {
     }
 
     fn on_served(&self, hash: &Hash, to: NodeId) {
-        if self.team.timed().is_some() && helper::blob(hash).is_none() {
+        if self.team.timed().is_some() && helper::link_test_blob(hash).is_none() {
             self.team.note_download();
         }
         let mut fetchers = self.fetchers.lock();

@@ -90,14 +90,13 @@ impl Pieces {
     }
 
     pub(super) fn state(&self, task: &Task) -> HelperState {
-        let result = |(piece, progress): &(BlobRef, Progress)| {
-            let Progress::Done { hash, .. } = progress else { return None };
-            Some(PieceResult { piece: piece.hash, features: *hash })
-        };
-        HelperState {
-            task: task.clone(),
-            results: self.leased.lock().iter().filter_map(result).collect(),
+        let mut results = Vec::new();
+        for (piece, progress) in self.leased.lock().iter() {
+            if let Progress::Done { hash, .. } = progress {
+                results.push(PieceResult { piece: piece.hash, features: *hash });
+            }
         }
+        HelperState { task: task.clone(), results }
     }
 
     /// Never returns. A piece is asked for again as long as it is leased.
@@ -134,7 +133,7 @@ impl Pieces {
         (ready.count() < MAX_READY).then_some(*piece)
     }
 
-    /// `None` if it fails, or if the lease ends first.
+    /// The inputs of a piece; `None` if the fetch fails, or if the lease ends first.
     async fn fetch(
         &self,
         net: &Handle,

@@ -84,6 +84,7 @@ impl Worker {
             {
                 self.follow_round(id);
             }
+
             let round = &self.work.round;
             let leased = state
                 .filter(|state| state.task.as_ref() == Some(&round.task))
@@ -98,9 +99,11 @@ impl Worker {
                 let worker = self.clone();
                 computing.spawn_blocking(move || worker.compute(piece, &inputs));
             }
-            let task = match has_begun {
-                true => format!("computing the {results} of some of its {noun}s"),
-                false => format!("ready to compute {results}; waiting for its {noun}s"),
+
+            let task = if has_begun {
+                format!("computing the {results} of some of its {noun}s")
+            } else {
+                format!("ready to compute {results}; waiting for its {noun}s")
             };
             notes.update(sink, Some(task));
             tokio::select! {
@@ -111,6 +114,7 @@ impl Worker {
                 () = self.pieces.next_arrival() => {}
             }
         }
+
         let message = format!("this machine computed the {results} of {}", counted(photos, noun));
         sink.on_note(NoteKind::Routine, &message);
     }

@@ -38,7 +38,7 @@ const FAREWELL: Duration = Duration::from_millis(1_200);
 /// A member that is connected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ConnectedMember {
-    /// Its id as a contributor.
+    /// The member's id as a contributor.
     pub(crate) id: String,
     pub(crate) name: String,
     pub(crate) has_photos: bool,
@@ -49,7 +49,7 @@ pub(crate) struct ConnectedMember {
 /// A request for a member's upload.
 #[derive(Clone, Copy, Debug)]
 struct Fetch {
-    /// `None` if it has failed, so that the same upload is asked for again.
+    /// The upload that was asked for; `None` if it has failed, so that it is asked for again.
     upload: Option<BlobRef>,
     at: Instant,
 }
@@ -66,7 +66,7 @@ struct Peer {
 /// The peers of this invitation, which the limit on connections bounds. Each holds one upload at most.
 type Peers = BTreeMap<NodeId, Peer>;
 
-/// It ends the invitation when it is dropped.
+/// The host's node. Dropping it ends the invitation.
 #[derive(Debug)]
 pub(crate) struct Inviter {
     net: Handle,

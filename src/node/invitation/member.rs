@@ -112,12 +112,12 @@ fn note_if_new(sink: &mut dyn EventSink, last: &mut String, text: String) {
 pub(crate) struct Member {
     env: Env,
     invitation: Invitation,
-    /// Its id as a contributor.
+    /// The member's id as a contributor.
     id: String,
     network: Config,
     net: Handle,
     host: watch::Receiver<HostView>,
-    /// They end with the member.
+    /// These tasks end with the member.
     _tasks: JoinSet<()>,
     state: MemberState,
     folder: Option<PathBuf>,
@@ -162,7 +162,7 @@ fn member_tag(machine_name: &str, folder: Option<&Path>) -> u64 {
 }
 
 impl Member {
-    /// `network` is that of its training nodes. Without a folder of photos, it only helps.
+    /// Joins an invitation. The member's training nodes use `network`. Without a folder of photos, it only helps.
     pub(crate) async fn connect(
         env: &Env,
         invitation: Invitation,
@@ -174,10 +174,12 @@ impl Member {
         let source = Arc::new(UploadSource::default());
         let spawned = start_node(env, config, Arc::<UploadSource>::clone(&source)).await;
         let (net, mut events) = spawned.map_err(NodeError::from)?;
+
         let (view, host) = watch::channel(HostView::default());
         let mut tasks = JoinSet::new();
         tasks.spawn(async move { while events.recv().await.is_some() {} });
         tasks.spawn(poll_host(net.clone(), invitation.host, view));
+
         let tag = member_tag(&network.name, folder.as_deref());
         let state = MemberState {
             certificate: network.machine.certificate(net.id()),
@@ -218,13 +220,16 @@ impl Member {
         let mut notes = WaitReporter::after_note(&waiting);
         loop {
             let host = self.host.borrow_and_update().clone();
-            let round = host.round().filter(|round| self.trained.as_ref() == Some(&round.key));
-            if let Some(scores) = round.and_then(|round| round.scores.as_ref()) {
+            if let Some(round) = host.round()
+                && self.trained.as_ref() == Some(&round.key)
+                && let Some(scores) = &round.scores
+            {
                 self.report_scores(scores, sink);
             }
             if host.has_ended {
                 return Ok(None);
             }
+
             if let Some(host_state) = &host.state {
                 self.greet(host_state, sink);
                 if let Some(round) = &host_state.round
@@ -240,6 +245,7 @@ impl Member {
                     note_if_new(sink, &mut self.last_notes.photos, text);
                 }
             }
+
             notes.update(sink, Some(waiting.clone()));
             // The files are looked at even if the host has no news.
             drop(timeout(RESCAN, self.host.changed()).await);
@@ -269,6 +275,7 @@ impl Member {
             format!("{host_name} has gone; waiting up to {minutes} minutes for it to come back");
         sink.on_note(NoteKind::Status, &waiting);
         let mut notes = WaitReporter::after_note(&waiting);
+
         let visitor = as_visitor(self.network.clone());
         let began = Instant::now();
         while began.elapsed() < RESTART_TIMEOUT {
@@ -322,7 +329,7 @@ impl Member {
         note_if_new(sink, &mut self.last_notes.classes, text);
     }
 
-    /// What has become of its photos; `None` while they are on their way.
+    /// What has become of the member's photos; `None` while they are on their way.
     fn upload_status(&self, host_state: &HostState) -> Option<String> {
         let host = &self.invitation.host_name;
         let Some(photos) = &self.photos else {
@@ -368,6 +375,7 @@ impl Member {
         if !photos.take_change(host_state) {
             return Ok(());
         }
+
         let missing = missing_networks(&self.env, &host_state.backbone);
         let visitor = as_visitor(self.network.clone());
         if !missing.is_empty() {
@@ -386,6 +394,7 @@ impl Member {
             )
             .await;
         }
+
         let supply = Supply::on(&visitor, self.may_download);
         match with_backbone(&self.env, supply, sink, |sink| {
             photos.upload(&self.env, host_state, sink)
@@ -419,33 +428,26 @@ impl Member {
             Some(_) => round.photos.contains_key(&self.id),
             None => !round.is_federated,
         };
-        let mut invited = None;
-        let mut failure = None;
-        if belongs {
-            match self.load(round, sink).await {
-                Ok(loaded) => invited = Some(loaded),
-                Err(error) if error.is_cancelled() => return Err(error),
-                Err(error) => failure = Some(error),
-            }
+        let loaded = if belongs { self.load(round, sink).await.map(Some) } else { Ok(None) };
+        if loaded.as_ref().is_err_and(JoinError::is_cancelled) {
+            return loaded;
         }
         self.state.answered = Some(round.key.clone());
         self.net.post(encoded(&self.state));
 
         // A training that has its scores is over, so nobody misses this machine.
-        if let Some(error) = failure
+        if let Err(error) = &loaded
             && round.scores.is_none()
         {
             let text = format!("this machine cannot take part in this training: {error}");
             sink.on_note(NoteKind::Status, &text);
         }
-        if invited.is_none() {
-            return Ok(None);
-        }
+        let Ok(Some(invited)) = loaded else { return Ok(None) };
 
         let decided = self.host.wait_for(|host| host.is_silent || !host.holds(&round.key));
         drop(timeout(MAX_HOLD, decided).await);
         self.last_notes.photos.clear();
-        Ok(if self.host.borrow().has_withdrawn(&round.key) { None } else { invited })
+        Ok(if self.host.borrow().has_withdrawn(&round.key) { None } else { Some(invited) })
     }
 
     /// The host has said that the run exists, so one search that misses it proves nothing.
@@ -456,11 +458,11 @@ impl Member {
         sink: &mut dyn EventSink,
     ) -> Result<FoundRun, JoinError> {
         let began = Instant::now();
-        let may_appear =
-            || began.elapsed() < MAX_SEARCH_TIME && self.host.borrow().holds(&round.key);
         loop {
             match await_run(&self.env, visitor, Some(&round.run), sink).await {
-                Err(JoinError::NoRun(_)) if may_appear() => {}
+                Err(JoinError::NoRun(_))
+                    if began.elapsed() < MAX_SEARCH_TIME
+                        && self.host.borrow().holds(&round.key) => {}
                 found => return found,
             }
         }
@@ -474,8 +476,9 @@ impl Member {
         }
         let mut visitor = as_visitor(network.clone());
         let found = self.find_run(round, &mut visitor, sink).await?;
+
         let is_federated = found.spec()?.run_plan().is_private();
-        let own = self.photos.as_ref().filter(|_| is_federated && round.is_federated);
+        let own = if is_federated && round.is_federated { self.photos.as_ref() } else { None };
         let given = RunConfig {
             data: own.map(|photos| photos.source().to_string()),
             ..RunConfig::default()

@@ -63,9 +63,10 @@ impl BlobSource for UploadSource {
 
 /// Two numbers side by side would be hard to read.
 fn of_class(count: usize, name: &str) -> String {
-    match name.starts_with(char::is_alphabetic) {
-        true => format!("{count} {name}"),
-        false => format!("{count} of \"{name}\""),
+    if name.starts_with(char::is_alphabetic) {
+        format!("{count} {name}")
+    } else {
+        format!("{count} of \"{name}\"")
     }
 }
 
@@ -165,6 +166,7 @@ impl Photos {
         let offered: Vec<_> =
             classes.iter().map(|class| [&class.id, &class.name, &class.folder]).collect();
         self.classes.update(&offered);
+
         let progress = Progress::new(env, sink);
         let mut watch = progress.watch(Stage::Features)?;
         let read = unless_moved(&self.folder, || {
@@ -175,6 +177,7 @@ impl Photos {
         });
         self.are_moving = read.is_none();
         let Some((upload, remarks)) = read.transpose()? else { return Ok(None) };
+
         let class_ids: Vec<_> = upload.photos().map(|photo| photo.class).collect();
         let mut counts = Vec::new();
         for class in classes {
@@ -185,6 +188,7 @@ impl Photos {
         }
         self.count = class_ids.len();
         self.by_class = listed_names(&counts);
+
         let (blob, bytes) = hashed(upload.to_bytes());
         *self.source.0.lock() = Some((blob.hash, bytes));
         Ok(Some((blob, remarks)))

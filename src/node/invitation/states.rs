@@ -96,7 +96,7 @@ pub(super) struct MemberState {
     /// Tells several members of one machine apart.
     pub(super) tag: u64,
     pub(super) has_photos: bool,
-    /// Its latest feature upload.
+    /// The member's latest feature upload.
     pub(super) delivery: Option<BlobRef>,
     /// The key of the latest round that it is ready for, or takes no part in.
     pub(super) answered: Option<String>,

@@ -50,6 +50,7 @@ impl Announcement {
         if let Some(stamp) = stamp {
             env.requests().ask(id, &network.machine, stamp - 1, network.allowed.as_ref());
         }
+
         let blobs: Arc<dyn BlobSource> = match owner.clone() {
             Some(owner) => owner,
             None => Arc::new(NoBlobs),
@@ -102,7 +103,7 @@ impl Announcement {
         self.env.requests().is_stopped(self.id)
     }
 
-    /// Ends it, and waits until it has.
+    /// Ends the announcement, and waits until its node has left.
     pub(crate) async fn end(self) {
         drop(self.stop);
         if let Err(error) = self.task.await {

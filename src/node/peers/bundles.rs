@@ -20,7 +20,7 @@ pub(crate) struct Bundles {
     due: Option<Instant>,
 }
 
-/// Whether it announces a few leases or one result. A full bundle of those fits into a broadcast.
+/// Whether the message announces a few leases or one result. A full bundle of those fits into a broadcast.
 fn is_routine(message: &Message) -> bool {
     matches!(message, Message::Merged { .. })
         || matches!(message, Message::Leases(list) if list.len() <= MAX_LEASES)

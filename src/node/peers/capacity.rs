@@ -17,7 +17,7 @@ const MAX_REQUESTS: usize = 4 * MAX_MACHINES;
 enum Peer {
     Connected,
     Asked,
-    /// It trains, and started before this node.
+    /// The peer trains, and started before this node.
     Older,
 }
 

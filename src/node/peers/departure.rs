@@ -22,7 +22,7 @@ const SETTLED: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(crate) struct Move {
     pub(crate) spec: Spec,
-    /// Its id on the network.
+    /// The run's id on the network.
     pub(crate) id: Hash,
     pub(crate) name: Option<String>,
 }
@@ -47,7 +47,7 @@ pub(crate) struct Dismissal {
 pub(crate) struct Finished {
     pub(crate) checkpoints: Vec<(Checkpoint, Bytes)>,
     pub(crate) provenance: Vec<Span>,
-    /// It has only the accuracy.
+    /// The run's summary, which has only the accuracy.
     pub(crate) summary: Summary,
 }
 
@@ -87,12 +87,15 @@ impl NodeStatus {
     }
 
     pub(crate) fn allows_move(self) -> bool {
-        self.is_training
-            && match self.is_alone {
-                true => self.is_new() || self.is_durable,
-                false if self.has_private_data => self.is_new(),
-                false => self.age < SETTLED,
-            }
+        if !self.is_training {
+            false
+        } else if self.is_alone {
+            self.is_new() || self.is_durable
+        } else if self.has_private_data {
+            self.is_new()
+        } else {
+            self.age < SETTLED
+        }
     }
 }
 
@@ -100,7 +103,7 @@ impl OwnState {
     /// A demonstration is not archived, so its finished model must be safe in the store. The next run would also
     /// replace the file of `--out`.
     pub(crate) fn allows_giving_way(self, has_out: bool) -> bool {
-        self.standing == Standing::Unfinished || self.is_durable && !has_out
+        self.standing == Standing::Unfinished || (self.is_durable && !has_out)
     }
 }
 

@@ -59,7 +59,11 @@ impl Joiners {
 
     /// Called when the model is complete. Returns whether the exit must be delayed.
     pub(crate) fn hold(&mut self) -> bool {
-        self.waiting = self.are_expected().then(|| self.waiting.unwrap_or_else(Instant::now));
+        if self.are_expected() {
+            self.waiting.get_or_insert_with(Instant::now);
+        } else {
+            self.waiting = None;
+        }
         self.waiting.is_some()
     }
 

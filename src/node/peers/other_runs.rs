@@ -17,7 +17,7 @@ use crate::{
         is_demonstration, is_id_of, is_invitation,
         preparation::is_preparation,
     },
-    spec::{ForeignSpecError, Spec},
+    spec::Spec,
 };
 
 /// Maximum spec requests over the node's lifetime.
@@ -95,12 +95,15 @@ impl OtherRuns {
         fits: Option<&Fits>,
         status: NodeStatus,
     ) -> Reaction {
-        let fits = fits.filter(|_| status.allows_move());
-        if let Some(to) = fits.and_then(|fits| self.better(answer, fits, status.is_new())) {
-            return Reaction::Leave(Departure::Move(Box::new(to)));
-        }
-        if fits.is_some_and(|fits| self.will_join_us(answer, fits)) {
-            return Reaction::ExpectPeer;
+        if let Some(fits) = fits
+            && status.allows_move()
+        {
+            if let Some(to) = self.better(answer, fits, status.is_new()) {
+                return Reaction::Leave(Departure::Move(Box::new(to)));
+            }
+            if self.will_join_us(answer, fits) {
+                return Reaction::ExpectPeer;
+            }
         }
         Reaction::Describe
     }
@@ -110,8 +113,8 @@ impl OtherRuns {
     fn better(&self, answer: &Answer, fits: &Fits, is_new: bool) -> Option<Move> {
         let Described { spec, about } = answer.described.as_ref().ok()?;
         let spec = Spec::from_canonical(spec).ok().filter(|spec| is_id_of(answer.run, spec))?;
-        let is_better =
-            spec == self.spec || is_new && order(&spec) < order(&self.spec) && fits.accepts(&spec);
+        let is_better = spec == self.spec
+            || (is_new && order(&spec) < order(&self.spec) && fits.accepts(&spec));
         let name = about.as_ref().and_then(|about| about.run.clone());
         is_better.then_some(Move { spec, id: answer.run, name })
     }
@@ -119,27 +122,30 @@ impl OtherRuns {
     /// Whether the peer has just started a run that `fits`, and will leave it for this one.
     fn will_join_us(&self, answer: &Answer, fits: &Fits) -> bool {
         let Ok(Described { spec, about: Some(about) }) = &answer.described else { return false };
-        let gives_way = |spec: Spec| order(&spec) > order(&self.spec) && fits.accepts(&spec);
-        about.age_seconds < JUST_STARTED_SECONDS && Spec::from_canonical(spec).is_ok_and(gives_way)
+        about.age_seconds < JUST_STARTED_SECONDS
+            && Spec::from_canonical(spec)
+                .is_ok_and(|spec| order(&spec) > order(&self.spec) && fits.accepts(&spec))
     }
 
     /// Describes how the peer's run differs. `None` if that is not worth a note, or if the peer
     /// disconnected; another may then be asked.
     pub(crate) fn describe(&mut self, answer: Answer) -> Option<(NodeId, String)> {
         let Answer { peer, run, version, described } = answer;
-        let is_replaced =
-            |own| self.env.requests().of(own).is_superseded_by(&self.env.requests().of(run));
+        let requests = self.env.requests();
         let text = match described {
             // Its owner has changed the settings on purpose.
-            _ if self.helped.is_some_and(is_replaced) => return None,
+            _ if self
+                .helped
+                .is_some_and(|own| requests.of(own).is_superseded_by(&requests.of(run))) =>
+            {
+                return None;
+            }
             // Nobody is advised to go back to a complete run.
             Ok(Described { about: Some(about), .. }) if about.progress.permille >= 1000 => {
                 return None;
             }
             Ok(Described { about, .. }) if is_demonstration(about.as_ref()) => return None,
-            Ok(described) => {
-                self.compare(run, &version, &described).unwrap_or_else(|reason| reason)
-            }
+            Ok(described) => self.compare(run, &version, &described),
             Err(FetchError::Disconnected | FetchError::Closed) => {
                 self.known.remove(&run);
                 return None;
@@ -149,28 +155,31 @@ impl OtherRuns {
         Some((peer, format!("trains another run ({}): {text}", run.short())))
     }
 
-    /// The differences between that run and ours, or why they are unknown.
-    fn compare(&self, run: Hash, version: &str, described: &Described) -> Result<String, String> {
-        let unknown = |error: ForeignSpecError| {
-            let own = env!("CARGO_PKG_VERSION");
-            format!("{error}; it runs ffp2p {version}, this node ffp2p {own}")
+    /// The differences between a peer's run and ours, or why they are unknown.
+    fn compare(&self, run: Hash, version: &str, described: &Described) -> String {
+        let theirs = match Spec::from_canonical(&described.spec) {
+            Ok(spec) => spec,
+            Err(error) => {
+                let own = env!("CARGO_PKG_VERSION");
+                return format!("{error}; it runs ffp2p {version}, this node ffp2p {own}");
+            }
         };
-        let theirs = Spec::from_canonical(&described.spec).map_err(unknown)?;
         if !is_id_of(run, &theirs) {
-            return Err("the spec that it gave is of yet another run; it is ignored".to_owned());
+            return "the spec that it gave is of yet another run; it is ignored".to_owned();
         }
         if theirs == self.spec {
             let name = described.about.as_ref().and_then(|about| about.run.as_ref());
             let way = name.map(|name| format!(". To join that one: `ffp2p join --run {name}`"));
-            return Ok(format!(
+            return format!(
                 "same settings, but each `ffp2p up` has its own run{}",
                 way.unwrap_or_default()
-            ));
+            );
         }
+
         let data = described.about.as_ref().and_then(|about| about.data.as_ref());
         let theirs = Side { spec: &theirs, data };
         let ours = Side { spec: &self.spec, data: Some(&self.about) };
-        Ok(difference(theirs, ours))
+        difference(theirs, ours)
     }
 
     pub(crate) async fn close(&mut self) {

@@ -20,7 +20,7 @@ const SPEAKERS: usize = 2;
 #[derive(Debug)]
 pub(crate) struct Seating {
     plan: RunPlan,
-    /// It takes a while to compute, and most members never need it.
+    /// Computed on first use, because that takes a while and most members never need it.
     useful_workers: OnceLock<u16>,
     spare_workers: u16,
     has_asked: bool,
@@ -34,14 +34,21 @@ impl Seating {
     }
 
     /// Announces the seats of a run with this many `members`, if that falls to this node. Returns its own seat.
-    pub(crate) fn update(&self, net: &Handle, paces: &[Pace], members: usize) -> Option<Seat> {
+    pub(crate) fn update(
+        &self,
+        net: &Handle,
+        paces: &[Pace],
+        members: usize,
+        is_keeper: bool,
+    ) -> Option<Seat> {
         let seat = Seat::among(paces, net.id(), self.spare_workers);
         let place = paces.iter().filter(|pace| pace.peer < net.id()).count();
-        let speaks = self.has_asked || seat.is_some() && place < SPEAKERS;
-        net.set_seats(speaks.then(|| {
+        if self.has_asked || (seat.is_some() && place < SPEAKERS) {
             let useful = self.useful_workers.get_or_init(|| useful_machines(&self.plan) as u16);
-            Seats::of(paces, members, *useful, self.spare_workers)
-        }));
-        seat
+            net.set_seats(Some(Seats::of(paces, members, *useful, self.spare_workers)));
+        } else {
+            net.set_seats(None);
+        }
+        seat.map(|seat| Seat { is_keeper, ..seat })
     }
 }

@@ -72,7 +72,7 @@ impl Content {
             .map_err(|error| error.to_string())
     }
 
-    /// False before the pieces are fetched, and afterwards.
+    /// Tests the download's schedule. False before the pieces are fetched, and afterwards.
     fn schedule_is(&self, test: impl FnOnce(&Schedule) -> bool) -> bool {
         self.incoming.file.lock().as_ref().is_some_and(|file| test(&file.schedule))
     }
@@ -81,7 +81,7 @@ impl Content {
         Some(self.incoming.file.lock().as_ref()?.index.clone())
     }
 
-    /// Waits for the labels. `None` unless the set is one of photos.
+    /// The set that reads from this download, once its labels are here. `None` unless it is a set of photos.
     fn early_set(self: Arc<Self>, id: &str) -> Option<Data> {
         let manifest = Manifest::read(&self.index()?)
             .filter(|manifest| manifest.sample_kind() == SampleKind::Photos)?;
@@ -93,7 +93,9 @@ impl Content {
 impl ArrivingContent for Content {
     fn prioritize(&self, range: Range<u64>) {
         if let Some(file) = &mut *self.incoming.file.lock() {
-            by_piece(range).for_each(|(offset, len)| _ = file.prioritize(offset, len));
+            for (offset, len) in by_piece(range) {
+                file.prioritize(offset, len);
+            }
         }
         self.incoming.demand.notify_one();
     }
@@ -179,13 +181,13 @@ impl Arrival {
         });
         loop {
             tokio::select! {
-                            biased;
-                            Some(event) = self.events.get_mut().recv() => sink.on_event(&event),
-                            Some(fetched) = self.task.join_next() => return fetched.map_err(|_| SharingError::Stopped)?,
-                            data = &mut early => {
-                                note(sink, Note::detail("starting now: the photos of each task come first, and a few machines fetch all"));
-                                return Ok(data);
-                            }
+                biased;
+                Some(event) = self.events.get_mut().recv() => sink.on_event(&event),
+                Some(fetched) = self.task.join_next() => return fetched.map_err(|_| SharingError::Stopped)?,
+                data = &mut early => {
+                    note(sink, Note::detail("starting now: the photos of each task come first, and a few machines fetch all"));
+                    return Ok(data);
+                }
             }
         }
     }
@@ -195,7 +197,7 @@ impl Arrival {
         self.content.outcome.get().is_none().then_some(&*self.content.incoming)
     }
 
-    /// Whether it is fetching the whole set.
+    /// Whether the whole set is being fetched.
     pub(crate) fn is_copying(&self) -> bool {
         self.unfinished().is_some() && !self.content.schedule_is(Schedule::is_on_demand)
     }

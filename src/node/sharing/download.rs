@@ -69,7 +69,7 @@ pub(super) struct Download<'a> {
     index: Bytes,
     /// Who fetches the whole file, once it has readers that do without.
     keepers: Option<Keepers>,
-    /// Whether it fetches on demand, and knows a peer that has the whole file.
+    /// Whether the download is on demand, and knows a peer that has the whole file.
     is_served: bool,
 }
 
@@ -102,9 +102,12 @@ impl<'a> Download<'a> {
 
     /// The peer whose turn it is. It has no further one until [`Download::ask_later`].
     fn next_peer(&mut self) -> Option<NodeId> {
-        let first = self.due.iter().filter_map(|(peer, due)| Some(((*due)?, *peer))).min();
-        let peer = first.filter(|(due, _)| *due <= Instant::now()).map(|(_, peer)| peer);
-        peer.inspect(|peer| _ = self.due.insert(*peer, None))
+        let (due, peer) = self.due.iter().filter_map(|(peer, due)| Some(((*due)?, *peer))).min()?;
+        if due > Instant::now() {
+            return None;
+        }
+        self.due.insert(peer, None);
+        Some(peer)
     }
 
     fn ask_later(&mut self, peer: NodeId) {
@@ -124,7 +127,9 @@ impl<'a> Download<'a> {
             Some(_) | None => peers,
         };
         let later = Instant::now() + ASK_AGAIN * turns;
-        self.due.entry(peer).and_modify(|due| _ = due.get_or_insert(later));
+        if let Some(due) = self.due.get_mut(&peer) {
+            due.get_or_insert(later);
+        }
     }
 
     /// Lets the schedule fetch the whole file, or only what is read.
@@ -139,13 +144,16 @@ impl<'a> Download<'a> {
                 *lacking = schedule.lacking_at(peer).min(*lacking);
             }
         }
+
         let is_keeper = keepers.decide(&room, schedule.lacking(), now);
         let is_on_demand = !is_keeper && self.visit.incoming().has_readers.load(Relaxed);
         schedule.set_on_demand(is_on_demand);
         let is_served = is_on_demand && schedule.whole_holder().is_some();
         if std::mem::replace(&mut self.is_served, is_served) && !is_served {
             // What the others have by now has become of interest.
-            self.due.values_mut().flatten().for_each(|due| *due = self.began);
+            for due in self.due.values_mut().flatten() {
+                *due = self.began;
+            }
         }
     }
 
@@ -160,19 +168,24 @@ impl<'a> Download<'a> {
         let mut lacking = BTreeSet::new();
         loop {
             tokio::select! {
-                _ = self.ticks.tick() => if let Some(peer) = self.update_peers().await.map(|()| self.next_peer())? {
-                    let net = self.visit.net().clone();
-                    answers.spawn(async move {
-                        let ask = |file| net.fetch_index(peer, file);
-                        let answer = if size == 0 { manifest_pages::fetch(file.hash, ask).await } else { ask(file).await };
-                        (peer, answer)
-                    });
-                },
+                _ = self.ticks.tick() => {
+                    self.update_peers().await?;
+                    if let Some(peer) = self.next_peer() {
+                        let net = self.visit.net().clone();
+                        answers.spawn(async move {
+                            let ask = |file| net.fetch_index(peer, file);
+                            let answer = if size == 0 { manifest_pages::fetch(file.hash, ask).await } else { ask(file).await };
+                            (peer, answer)
+                        });
+                    }
+                }
                 Some(Ok((peer, answer))) = answers.join_next() => {
                     if let Ok(bytes) = answer && let Some(index) = parse(&bytes) {
                         self.index = bytes;
                         // This peer is the first to be asked for its pieces.
-                        self.due.values_mut().for_each(|due| *due = Some(Instant::now()));
+                        for due in self.due.values_mut() {
+                            *due = Some(Instant::now());
+                        }
                         self.due.insert(peer, Some(self.began));
                         return Ok(index);
                     }
@@ -214,6 +227,7 @@ impl<'a> Download<'a> {
             let count = len.div_ceil(PIECE) as usize;
             self.keepers = self.visit.machine().map(|me| Keepers::new(self.file, me, count));
         }
+
         let incoming = &self.visit.incoming().file;
         *incoming.lock() = Some(file);
         let fetched = self.fetch_all(len, verifies).await;
@@ -241,6 +255,7 @@ impl<'a> Download<'a> {
                     });
                 }
             }
+
             let mut incoming = self.visit.incoming().file.lock();
             let file = incoming.as_mut().ok_or(SharingError::Stopped)?;
             self.apply(step, file, verifies).map_err(SharingError::NoRoom)?;
@@ -255,6 +270,7 @@ impl<'a> Download<'a> {
                 self.progress.rest();
             }
             self.progress.check(false)?;
+
             while let Some(holder) = schedule.whole_holder()
                 && let Some((number, piece)) = file.blocks.next_request()
             {

@@ -51,7 +51,7 @@ pub(crate) async fn fetch_model(
     fetched
 }
 
-/// Leaves nothing in the cache, unless it is interrupted.
+/// Downloads a file, and leaves nothing in the cache unless it is interrupted.
 pub(crate) async fn download_model(
     env: &Env,
     visit: &Visit,
@@ -62,7 +62,7 @@ pub(crate) async fn download_model(
     download(env, visit, blob, patience, |_, _| {}, sink).await
 }
 
-/// No part of it reaches the disk.
+/// Fetches a file without writing any part of it to the disk.
 pub(crate) async fn fetch_to_memory(
     env: &Env,
     run: RunInfo,

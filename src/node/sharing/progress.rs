@@ -21,9 +21,9 @@ const GIVE_UP: Duration = Duration::from_secs(20);
 pub(crate) enum Patience {
     /// Only peers have the file.
     Endless,
-    /// It gives up only if there are peers and none of them has the file, which may be had elsewhere.
+    /// The download gives up only if there are peers and none of them has the file, which may be had elsewhere.
     WhileOffered,
-    /// Its caller has other sources to try.
+    /// The caller has other sources to try.
     Short,
 }
 

@@ -20,7 +20,7 @@ const MAX_REPORTS: usize = 16;
 pub(crate) struct Downloads {
     env: Env,
     visit: Visit,
-    /// Each with the peer that the state machine has named. The first is under way.
+    /// The blobs, each with the peer that the state machine has named. The first is under way.
     queue: VecDeque<(BlobRef, NodeId)>,
     task: JoinSet<Result<Bytes, SharingError>>,
     reporter: mpsc::Sender<Event>,

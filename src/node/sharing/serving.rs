@@ -44,12 +44,12 @@ pub(crate) struct Serving {
     env: Env,
     store: Arc<dyn BlobSource>,
     set: Option<ServedSet>,
-    /// Its download, if the node has started before the end of that.
+    /// The set's download, if the node has started before it ended.
     arrival: Weak<Arrival>,
     /// The initial model.
     start: Option<(Hash, Bytes)>,
     weights: ServedWeights,
-    /// The quick model, which is among them.
+    /// The quick model, which is among the `weights`.
     baseline: Option<Hash>,
     demand: Arc<Demand>,
     log: Arc<FetchLog>,
@@ -62,7 +62,7 @@ pub(crate) fn manifest(run: &Run) -> Option<Bytes> {
 
 fn served_set(run: &Run) -> Option<ServedSet> {
     // With private data the spec identifies only the sample format, so the ids differ.
-    (run.spec.data == run.data.id()).then(|| ServedSet::new(&run.data))?
+    if run.spec.data == run.data.id() { ServedSet::new(&run.data) } else { None }
 }
 
 fn speed_test(hash: &Hash) -> Option<Bytes> {
@@ -174,8 +174,7 @@ impl BlobSource for Serving {
     }
 }
 
-// FOLDED: A data set as a file, whose name is the hash of its manifest.
-
+/// A data set as a file, whose name is the hash of its manifest.
 #[derive(Debug)]
 pub(crate) struct ServedSet {
     data: Data,
@@ -190,7 +189,10 @@ impl ServedSet {
     pub(crate) fn new(data: &Data) -> Option<Self> {
         let manifest = data.manifest()?.to_bytes();
         let pieces = data.manifest()?.hashes().map(Hash).zip(0..).collect();
-        (manifest.len() <= MAX_MANIFEST).then(|| Self {
+        if manifest.len() > MAX_MANIFEST {
+            return None;
+        }
+        Some(Self {
             data: data.clone(),
             hash: Hash::of(&manifest),
             manifest: manifest.into(),
@@ -226,7 +228,9 @@ impl ServedSet {
 
     pub(crate) fn part(&self, offset: u64, len: u32) -> Option<Bytes> {
         let number = usize::try_from(offset / PIECE as u64).ok()?;
-        (offset < self.data.manifest()?.content_len()).then_some(())?;
+        if offset >= self.data.manifest()?.content_len() {
+            return None;
+        }
         self.data.piece(number, (offset % PIECE as u64) as usize, len as usize).map(Bytes::from)
     }
 }

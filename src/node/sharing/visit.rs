@@ -8,7 +8,7 @@ use ffp2p_proto::{Hash, NodeId, requests::MachineKey};
 use super::incoming::Incoming;
 use crate::{env::Env, node::joining::network::endpoint::start_node};
 
-/// It ends when it is dropped; [`Visit::end`] also waits until it has.
+/// A visiting node. It ends when it is dropped; [`Visit::end`] also waits until it has.
 #[derive(Clone, Debug)]
 pub(crate) struct Visit {
     net: Handle,
@@ -27,7 +27,7 @@ impl Visit {
         Self::start_with(env, network, run, Arc::default()).await
     }
 
-    /// Its download can be read from `incoming` meanwhile.
+    /// Starts a visit whose unfinished download can be read from `incoming`.
     pub(super) async fn start_with(
         env: &Env,
         network: &Config,

@@ -41,7 +41,7 @@ impl Unfinished {
         self.schedule.prioritize(offset, len)
     }
 
-    /// The same bytes, once they are verified.
+    /// Reads these bytes of one piece if they are verified, and asks for them otherwise.
     pub(super) fn read_early(&mut self, offset: u64, len: u64) -> io::Result<Option<Vec<u8>>> {
         if self.schedule.is_verified(offset, len) {
             return self.spool.read(offset, len).map(Some);
@@ -49,6 +49,7 @@ impl Unfinished {
         if !self.prioritize(offset, len) {
             return Ok(None);
         }
+
         let piece = (offset / PIECE) as usize;
         let piece_start = offset - offset % PIECE;
         let piece_len = self.schedule.piece_len(piece);
@@ -70,9 +71,10 @@ impl Unfinished {
     pub(super) fn resume(&mut self, len: u64, verifies: Verifier<'_>) -> io::Result<()> {
         for number in 0..len.div_ceil(PIECE) as usize {
             let piece = self.read_piece(number)?;
-            match verifies(number, &piece) {
-                true => self.schedule.verdict(number, true),
-                false => self.schedule.resume(number, &piece),
+            if verifies(number, &piece) {
+                self.schedule.verdict(number, true);
+            } else {
+                self.schedule.resume(number, &piece);
             }
         }
         Ok(())
@@ -83,9 +85,9 @@ impl Unfinished {
 #[derive(Debug, Default)]
 pub(super) struct Incoming {
     pub(super) file: Mutex<Option<Unfinished>>,
-    /// Whether its readers ask for what they need. Only keepers then fetch the rest.
+    /// Whether the file's readers ask for what they need. Only keepers then fetch the rest.
     pub(super) has_readers: AtomicBool,
-    /// Wakes the download when they do.
+    /// Wakes the download when a reader asks for something.
     pub(super) demand: Notify,
 }
 
@@ -102,7 +104,11 @@ impl BlobSource for Incoming {
 
     fn part(&self, hash: &Hash, offset: u64, len: u32) -> Option<Bytes> {
         self.with(hash, |file| {
-            file.schedule.is_verified(offset, len.into()).then(|| file.spool.part(offset, len))?
+            if file.schedule.is_verified(offset, len.into()) {
+                file.spool.part(offset, len)
+            } else {
+                None
+            }
         })?
     }
 
@@ -122,12 +128,11 @@ impl BlobSource for Incoming {
     }
 }
 
-// FOLDED: Verifies single blocks of a set, so that a photo can be used before the rest of its piece is here.
-
 /// Indexes of 2 KB each. One that is forgotten is fetched again.
 const MAX_INDEXES: usize = 8192;
 const MAX_REQUESTS: usize = 8;
 
+/// Verifies single blocks of a set, so that a photo can be used before the rest of its piece is here.
 #[derive(Debug, Default)]
 pub(super) struct BlockIndexes {
     /// All pieces of the set. Other files have none.
@@ -152,10 +157,12 @@ impl BlockIndexes {
         }
     }
 
-    /// Each must end in [`BlockIndexes::on_answer`].
+    /// The next block index to fetch. Each request must end in [`BlockIndexes::on_answer`].
     pub(super) fn next_request(&mut self) -> Option<(usize, BlobRef)> {
-        let piece = (!self.wanted.is_empty() && self.requested.len() < MAX_REQUESTS)
-            .then(|| self.wanted.remove(0))?;
+        if self.wanted.is_empty() || self.requested.len() >= MAX_REQUESTS {
+            return None;
+        }
+        let piece = self.wanted.remove(0);
         self.requested.push(piece);
         Some((piece, *self.pieces.get(piece)?))
     }
