@@ -44,12 +44,12 @@ pub(crate) struct Serving {
     env: Env,
     store: Arc<dyn BlobSource>,
     set: Option<ServedSet>,
-    /// Its download, if the node has started before the end of that.
+    /// The set's download, if the node has started before it ended.
     arrival: Weak<Arrival>,
     /// The initial model.
     start: Option<(Hash, Bytes)>,
     weights: ServedWeights,
-    /// The quick model, which is among them.
+    /// The quick model, which is among the `weights`.
     baseline: Option<Hash>,
     demand: Arc<Demand>,
     log: Arc<FetchLog>,
@@ -62,7 +62,7 @@ pub(crate) fn manifest(run: &Run) -> Option<Bytes> {
 
 fn served_set(run: &Run) -> Option<ServedSet> {
     // With private data the spec identifies only the sample format, so the ids differ.
-    (run.spec.data == run.data.id()).then(|| ServedSet::new(&run.data))?
+    if run.spec.data == run.data.id() { ServedSet::new(&run.data) } else { None }
 }
 
 fn speed_test(hash: &Hash) -> Option<Bytes> {
@@ -75,6 +75,7 @@ impl Serving {
         store: Arc<dyn BlobSource>,
         spec: &Spec,
         run: Option<&Run>,
+        arrival: Weak<Arrival>,
     ) -> Self {
         let set = run.and_then(served_set);
         let start = run
@@ -84,21 +85,7 @@ impl Serving {
         let baseline = spec.baseline().map(|baseline| blob_of(&baseline.file).hash);
         let demand = Arc::default();
         let log = Arc::default();
-        Self {
-            env: env.clone(),
-            store,
-            set,
-            arrival: Weak::new(),
-            start,
-            weights,
-            baseline,
-            demand,
-            log,
-        }
-    }
-
-    pub(crate) fn with_arrival(self, arrival: Weak<Arrival>) -> Self {
-        Self { arrival, ..self }
+        Self { env: env.clone(), store, set, arrival, start, weights, baseline, demand, log }
     }
 
     /// Asks the set's download, if that is still going on. The set itself would wait for what it lacks.
@@ -187,8 +174,7 @@ impl BlobSource for Serving {
     }
 }
 
-// FOLDED: A data set as a file, whose name is the hash of its manifest.
-
+/// A data set as a file, whose name is the hash of its manifest.
 #[derive(Debug)]
 pub(crate) struct ServedSet {
     data: Data,
@@ -203,7 +189,10 @@ impl ServedSet {
     pub(crate) fn new(data: &Data) -> Option<Self> {
         let manifest = data.manifest()?.to_bytes();
         let pieces = data.manifest()?.hashes().map(Hash).zip(0..).collect();
-        (manifest.len() <= MAX_MANIFEST).then(|| Self {
+        if manifest.len() > MAX_MANIFEST {
+            return None;
+        }
+        Some(Self {
             data: data.clone(),
             hash: Hash::of(&manifest),
             manifest: manifest.into(),
@@ -239,7 +228,9 @@ impl ServedSet {
 
     pub(crate) fn part(&self, offset: u64, len: u32) -> Option<Bytes> {
         let number = usize::try_from(offset / PIECE as u64).ok()?;
-        (offset < self.data.manifest()?.content_len()).then_some(())?;
+        if offset >= self.data.manifest()?.content_len() {
+            return None;
+        }
         self.data.piece(number, (offset % PIECE as u64) as usize, len as usize).map(Bytes::from)
     }
 }
