@@ -14,11 +14,11 @@ use crate::{
     node::JoinError,
     spec::Run,
     store::{
-        Durability, StoreUser,
+        Durability, StoreError, StoreUser,
         kept::{
             catalogue::{Catalogue, Entry, Role, Scope, SoloListing},
             helped::HelpedRuns,
-            opening::{NONE, OpenStore, open_store},
+            opening::{NONE, OpenStore},
         },
     },
     train::{
@@ -27,7 +27,7 @@ use crate::{
         config::{
             RunConfig,
             repeated::{entry_for, notes_on_earlier_run},
-            upgrades::record_start,
+            start::{Start, When},
         },
         train_and_store,
     },
@@ -89,17 +89,33 @@ impl Job {
         let PreparedJob { config, run, scope, ticket, .. } = self.prepare(env, mode, sink)?;
         let threads = self.thread_count(env);
         listing.iter().for_each(|listing| listing.set_run(run.spec.run_id()));
-        let entry = entry_for(&config, &run, scope);
+        let draft = entry_for(&config, &run, scope);
         let earlier_run = if is_project {
             Vec::new()
         } else {
             report_duration(env, sink, &run, threads);
-            notes_on_earlier_run(&catalogue, &entry)
+            notes_on_earlier_run(&catalogue, &draft)
         };
-        let OpenStore { disk, durability } =
-            open_store(env, self.store.as_deref(), &run.spec, StoreUser::Train, sink)?;
-        let entry = (disk.is_some() && !is_project).then(|| catalogue.record(entry, ticket));
-        record_start(env, disk.as_ref(), &config, &run);
+
+        let start = Start {
+            spec: &run.spec,
+            run: Some(&run),
+            config: &config,
+            store: self.store.as_deref(),
+            user: StoreUser::Train,
+            records_samples: When::Always,
+            records_flags: true,
+            records_data_path: When::Never,
+            caches_start_model: When::Never,
+        };
+        let mut entry = None;
+        let OpenStore { disk, durability } = start.open::<StoreError>(env, sink, |_| {
+            if !is_project {
+                entry = Some(catalogue.record(draft, ticket));
+            }
+            Ok(())
+        })?;
+
         // The user has not named a project's store.
         let durability = if is_project { Durability::BestEffort } else { durability };
         let options =

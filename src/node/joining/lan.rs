@@ -29,18 +29,17 @@ use crate::{
     },
     spec::Run,
     store::{
-        Guard, StoreUser,
+        Guard, StoreError, StoreUser,
         kept::{
             catalogue::{Catalogue, Entry, Role, Scope, Ticket},
-            opening::{OpenStore, open_store},
+            opening::OpenStore,
         },
     },
     system::{control::JobControl, entropy::private_seed, naming::host_name},
     train::config::{
         RunConfig,
         repeated::entry_for,
-        run_inputs::{cache_start_model, record_data_path},
-        upgrades::record_start,
+        start::{Start, When},
     },
 };
 
@@ -254,15 +253,21 @@ impl Lan {
     ) -> Result<Node, JoinError> {
         let given = own.as_ref().map(|own| own.config);
         let store = own.as_ref().and_then(|own| own.store);
+        let no_flags = RunConfig::default();
+        let start = Start {
+            spec: &run.spec,
+            run: Some(&run),
+            config: given.unwrap_or(&no_flags),
+            store,
+            user: StoreUser::Node,
+            records_samples: if given.is_some() { When::OnDisk } else { When::Never },
+            records_flags: true,
+            records_data_path: When::InDefaultStore,
+            caches_start_model: When::Always,
+        };
         let OpenStore { disk, durability } =
-            open_store(env, store, &run.spec, StoreUser::Node, &mut sink)?;
-        if let Some(given) = given.filter(|_| disk.is_some()) {
-            record_start(env, disk.as_ref(), given, &run);
-            if store.is_none() {
-                record_data_path(env, &run.spec, given.data.as_deref());
-            }
-        }
-        cache_start_model(env, &run);
+            start.open::<StoreError>(env, &mut sink, |_| Ok(()))?;
+
         let network_id = run_info(&run.spec, &network, None, None).id;
         let scope = Scope::new(store, Some(&network));
         let entry = match given {

@@ -10,6 +10,7 @@ mod page_tests;
 mod photo_tests;
 pub(crate) mod repeated;
 pub(crate) mod run_inputs;
+pub(crate) mod start;
 #[cfg(test)]
 #[cfg(feature = "cli")]
 mod table_tests;

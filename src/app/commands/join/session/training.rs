@@ -23,16 +23,13 @@ use crate::{
     node::{Departure, Fits, Launch, Node, Settings, joining::federated_tables::adopt_statistics},
     store::{
         StoreUser, Untrained,
-        kept::{
-            catalogue::Entry,
-            opening::{OpenStore, open_store},
-        },
+        kept::{catalogue::Entry, opening::OpenStore},
     },
     train::config::{
         RunConfig,
         repeated::notes_on_earlier_run,
-        run_inputs::{cache_start_model, record_data_path, recorded_data_path},
-        upgrades::record_start,
+        run_inputs::recorded_data_path,
+        start::{Start, When},
     },
 };
 
@@ -177,23 +174,23 @@ impl Session {
         }
         Env::process().requests().pin(draft.network_id);
         self.catalogue.load_requests(draft, Env::process().requests());
-        let named = self.args.node.store.as_deref();
-        let store =
-            open_store(Env::process(), named, selected.inputs.spec(), StoreUser::Node, sink)?;
-        let Some(disk) = &store.disk else { return Ok(store) };
-        enforce_recorded_guards(
-            &mut self.network,
-            draft.network_id,
-            disk,
-            named.is_none() || self.args.leave_on_eof,
-        )?;
-        let Some(run) = selected.inputs.run() else { return Ok(store) };
-        record_start(Env::process(), selected.is_new.then_some(disk), &self.given, run);
-        if named.is_none() {
-            record_data_path(Env::process(), &run.spec, self.given.data.as_deref());
-            cache_start_model(Env::process(), run);
-        }
-        Ok(store)
+
+        let store = self.args.node.store.as_deref();
+        let start = Start {
+            spec: selected.inputs.spec(),
+            run: selected.inputs.run(),
+            config: &self.given,
+            store,
+            user: StoreUser::Node,
+            records_samples: When::OnDisk,
+            records_flags: selected.is_new,
+            records_data_path: When::InDefaultStore,
+            caches_start_model: When::InDefaultStore,
+        };
+        let siblings = store.is_none() || self.args.leave_on_eof;
+        start.open(Env::process(), sink, |disk| {
+            enforce_recorded_guards(&mut self.network, draft.network_id, disk, siblings)
+        })
     }
 
     /// The runs that the node may switch to. Work that was stored before it started is never abandoned.
