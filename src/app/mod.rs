@@ -2,7 +2,7 @@
 //!
 //! Rule: nothing outside this folder uses it.
 
-mod awake;
+pub(crate) mod awake;
 mod child_process;
 pub mod cli;
 pub mod commands;

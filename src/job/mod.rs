@@ -8,6 +8,8 @@ mod error;
 mod options;
 mod preparation;
 mod run;
+#[cfg(feature = "cli")]
+pub(crate) mod session;
 mod shared;
 
 pub(crate) use checks::check_out;

@@ -1,9 +1,7 @@
 //! `ffp2p join`: runs one node until the run is complete or the user stops it.
 
-mod run_selection;
-mod running;
-mod selected_run;
-mod session;
+pub(crate) mod run_selection;
+pub(crate) mod running;
 
 pub(super) use running::{HAS_SIBLINGS, SIBLING};
 
@@ -12,7 +10,7 @@ use super::shared::{
     dry_run,
     error::CommandError,
 };
-use crate::{app::cli::JoinArgs, env::Env, train::pipeline::budget::Budget};
+use crate::{app::cli::JoinArgs, env::Env, job::session, train::pipeline::budget::Budget};
 
 pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
     if args.node.output.dry_run {

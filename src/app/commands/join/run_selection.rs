@@ -5,7 +5,6 @@
 
 use std::io::{BufRead, IsTerminal as _};
 
-use super::selected_run::{Choice, Target};
 use crate::{
     app::{
         cli::{JoinArgs, NodeArgs},
@@ -18,6 +17,7 @@ use crate::{
     data::Reading,
     env::Env,
     events::{EventSink, notes::note},
+    job::session::selected_run::{Choice, Target},
     node::{
         JoinError,
         joining::{
@@ -43,7 +43,7 @@ use crate::{
 const MAX_ANSWERS: usize = 5;
 
 /// Whether the node goes on from run to run, because nothing that was typed belongs to one run.
-pub(super) fn helps_all_day(args: &JoinArgs, given: &RunConfig) -> bool {
+pub(crate) fn helps_all_day(args: &JoinArgs, given: &RunConfig) -> bool {
     let names_a_run = args.run.is_some()
         || args.new
         || args.node.time.limit.is_some()
@@ -53,7 +53,7 @@ pub(super) fn helps_all_day(args: &JoinArgs, given: &RunConfig) -> bool {
 }
 
 /// If the run is locked, this prompts for its secret and stores it in `network`.
-pub(super) async fn choose(
+pub(crate) async fn choose(
     args: &JoinArgs,
     given: &RunConfig,
     network: &mut ffp2p_net::Config,

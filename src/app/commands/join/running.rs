@@ -24,9 +24,9 @@ use crate::{
 };
 
 /// Completes when the node is to leave its run.
-pub(super) type Recall = Pin<Box<dyn Future<Output = ()> + Send>>;
+pub(crate) type Recall = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-pub(super) async fn run_node(
+pub(crate) async fn run_node(
     mut node: Node,
     fits: Option<Fits>,
     called_away: impl Future<Output = Dismissal>,

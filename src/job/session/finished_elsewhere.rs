@@ -8,7 +8,7 @@ use ffp2p_net::{Config, PeerInfo};
 use ffp2p_proto::AUDIT_ALL;
 use tokio::time::sleep;
 
-use super::{super::selected_run::SelectedRun, Session};
+use super::{Session, selected_run::SelectedRun};
 use crate::{
     app::commands::shared::error::CommandError,
     env::Env,

@@ -75,7 +75,7 @@ impl SelectedRun {
 }
 
 /// What `join` has chosen.
-pub(super) enum Target {
+pub(crate) enum Target {
     Run(Choice),
     /// A run that has not begun, with its announcement if there is one.
     Later(Option<Preparation>),
@@ -83,21 +83,21 @@ pub(super) enum Target {
 }
 
 /// Where the run comes from.
-pub(super) enum Choice {
+pub(crate) enum Choice {
     Flags,
     Demonstration,
     Existing(Box<Candidate>),
     Offered(Box<Offer>),
 }
 
-pub(super) struct Candidate {
+pub(crate) struct Candidate {
     found: FoundRun,
     /// Its saved state, if it was found on disk and not on the network.
     kept: Option<KeptRun>,
 }
 
 impl Choice {
-    pub(super) fn on_network(found: FoundRun) -> Self {
+    pub(crate) fn on_network(found: FoundRun) -> Self {
         Self::Existing(Box::new(Candidate { found, kept: None }))
     }
 
@@ -107,7 +107,7 @@ impl Choice {
         candidate.kept.is_none().then_some(&candidate.found)
     }
 
-    pub(super) fn on_disk(kept: KeptRun) -> Self {
+    pub(crate) fn on_disk(kept: KeptRun) -> Self {
         Self::Existing(Box::new(Candidate {
             found: as_found(Env::process(), &kept),
             kept: Some(kept),

@@ -7,8 +7,8 @@ use ffp2p_proto::{Hash, MAX_MEMBERS, phases::Standing};
 use tokio::{sync::watch, task::spawn_blocking};
 
 use super::{
-    super::selected_run::{SelectedRun, skips_data},
     Session,
+    selected_run::{SelectedRun, skips_data},
 };
 use crate::{
     app::commands::shared::error::CommandError,

@@ -1,6 +1,6 @@
 //! A `join` that has found an invitation.
 
-use super::{super::selected_run::SelectedRun, Session};
+use super::{Session, selected_run::SelectedRun};
 use crate::{
     app::commands::shared::{backbone::may_download, error::CommandError},
     env::Env,

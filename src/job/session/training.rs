@@ -3,17 +3,15 @@
 use ffp2p_proto::{Config, phases::Standing};
 
 use super::{
-    super::{
-        running::{Recall, run_node},
-        selected_run::SelectedRun,
-    },
     Session,
     finished_elsewhere::until_offered,
     records::{keep_recording, percent},
+    selected_run::SelectedRun,
 };
 use crate::{
     app::{
         cli::{JoinArgs, NodeArgs},
+        commands::join::running::{Recall, run_node},
         commands::shared::{
             access::enforce_recorded_guards, error::CommandError, run_notes::RunNotes,
         },

@@ -3,16 +3,15 @@
 mod contributing;
 mod finished_elsewhere;
 mod records;
+pub(crate) mod selected_run;
 mod training;
 
 use std::{ops::ControlFlow, sync::Arc};
 
 use ffp2p_proto::{Config, phases::Lifecycle};
 
-use super::{
-    run_selection::{choose, helps_all_day},
-    selected_run::{Choice, SelectedRun, Target, load},
-};
+use self::selected_run::{Choice, SelectedRun, Target, load};
+use crate::app::commands::join::run_selection::{choose, helps_all_day};
 use crate::{
     app::{
         awake::stay_awake_while_busy,
@@ -58,7 +57,7 @@ use crate::{
 type Next = ControlFlow<(), Box<dyn EventSink>>;
 
 /// The state that survives a switch to another run.
-pub(super) struct Session {
+pub(crate) struct Session {
     args: JoinArgs,
     given: RunConfig,
     network: Network,
@@ -78,7 +77,7 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub(super) fn new(args: JoinArgs) -> Result<Self, CommandError> {
+    pub(crate) fn new(args: JoinArgs) -> Result<Self, CommandError> {
         let JoinArgs { node, limit_mbit, exit_when_done, stop_on_eof, .. } = args.clone();
         let NodeArgs { spec, network, keep, node_name, threads, nice, .. } = node;
         let signals = Signals::listen_as_node()?;
@@ -137,7 +136,7 @@ impl Session {
     }
 
     /// Joins what the flags or the network offer, and stays until it ends.
-    pub(super) fn run(mut self) -> Result<(), CommandError> {
+    pub(crate) fn run(mut self) -> Result<(), CommandError> {
         stay_awake_while_busy();
         let mut sink = self.sink()?;
         if Env::process().is_paused() {
