@@ -2,7 +2,7 @@
 //!
 //! Rule: nothing outside this folder uses it.
 
-pub(crate) mod awake;
+mod awake;
 mod child_process;
 pub mod cli;
 pub mod commands;

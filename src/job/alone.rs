@@ -109,8 +109,8 @@ impl Job {
             caches_start_model: When::Never,
         };
         let mut entry = None;
-        let OpenStore { disk, durability } = start.open::<StoreError>(env, sink, |_| {
-            if !is_project {
+        let OpenStore { disk, durability } = start.open::<StoreError>(env, sink, |disk| {
+            if disk.is_some() && !is_project {
                 entry = Some(catalogue.record(draft, ticket));
             }
             Ok(())

@@ -8,13 +8,12 @@ use ffp2p_net::{Config, PeerInfo};
 use ffp2p_proto::AUDIT_ALL;
 use tokio::time::sleep;
 
-use super::{Session, selected_run::SelectedRun};
+use super::{Frontend, Session, selected_run::SelectedRun};
 use crate::{
-    app::commands::shared::error::CommandError,
     env::Env,
     events::{EventSink, notes::note},
     node::{
-        Dismissal,
+        Dismissal, JoinError,
         joining::discovery::LISTEN_TIME,
         lifecycle::{
             lookout::{Lookout, TICK},
@@ -31,21 +30,22 @@ fn was_member(entry: &Entry, peer: &PeerInfo) -> bool {
     entry.members.contains(&peer.machine.to_string())
 }
 
-impl Session {
+impl<F: Frontend> Session<F> {
     /// Fetches the last checkpoints of a run into `selected`. Returns whether a helper may still turn up with them.
     pub(super) fn fetch_if_finished(
         &self,
         selected: &mut SelectedRun,
         entry: &Entry,
         sink: &mut dyn EventSink,
-    ) -> Result<bool, CommandError> {
+    ) -> Result<bool, JoinError> {
         let has_model = entry.percent == 100 && !entry.stores(&self.catalogue.state()).is_empty();
         if has_model || entry.members.is_empty() || selected.had_workers {
             return Ok(false);
         }
+
         let takes_offers = self.config.audit_percent < AUDIT_ALL;
         self.runtime.block_on(async {
-            let lookout = Lookout::open(Env::process(), &self.network).await?;
+            let lookout = Lookout::open(&self.env, &self.network).await?;
             let began = Instant::now();
             while began.elapsed() < LISTEN_TIME {
                 sleep(TICK).await;
@@ -54,7 +54,7 @@ impl Session {
                     let holder = offer.holder();
                     let label = entry.label();
                     note(sink, format!("{holder} has finished run {label}; fetching its model"));
-                    match offer.fetch_checkpoints(Env::process(), lookout.net(), sink).await {
+                    match offer.fetch_checkpoints(&self.env, lookout.net(), sink).await {
                         Ok(checkpoints) => {
                             selected.fetched = checkpoints;
                             send_receipt(lookout.net(), entry.run).await;
@@ -67,6 +67,7 @@ impl Session {
                     return Ok(false);
                 }
             }
+
             if let Some(offer) = find_offer(lookout.net(), entry.run, |_| true).await {
                 let advice = format!(
                     "{} says that it has finished this run; if you trust it, \
@@ -83,11 +84,12 @@ impl Session {
 
 /// Returns when a former member offers the model while the node `is_training`.
 pub(super) async fn until_offered(
+    env: &Env,
     entry: &Entry,
     network: &Config,
     is_training: impl Fn() -> bool,
 ) -> Dismissal {
-    if let Ok(lookout) = Lookout::open(Env::process(), network).await {
+    if let Ok(lookout) = Lookout::open(env, network).await {
         while is_training() {
             sleep(ASK_AGAIN).await;
             if find_offer(lookout.net(), entry.run, |peer| was_member(entry, peer)).await.is_some()

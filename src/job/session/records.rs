@@ -7,11 +7,10 @@ use ffp2p_proto::{Hash, MAX_MEMBERS, phases::Standing};
 use tokio::{sync::watch, task::spawn_blocking};
 
 use super::{
-    Session,
+    Frontend, Session, SessionError,
     selected_run::{SelectedRun, skips_data},
 };
 use crate::{
-    app::commands::shared::error::CommandError,
     data::Source,
     env::Env,
     events::{EventSink, notes::note},
@@ -21,7 +20,6 @@ use crate::{
         catalogue::{Catalogue, Entry, Role, Scope},
         helped::HelpedRuns,
     },
-    text::megabytes,
     train::config::repeated::entry_for,
 };
 
@@ -30,14 +28,14 @@ const STORED_STEPS: u64 = 4;
 
 const RECORD_INTERVAL: Duration = Duration::from_millis(500);
 
-impl Session {
+impl<F: Frontend> Session<F> {
     /// Whether this machine lends itself to other people's runs, and wants no model of its own.
     pub(super) fn is_helper(&self) -> bool {
-        self.helps_all_day || self.args.wait && self.args.node.output.out.is_none()
+        self.helps_all_day || (self.options.waits && self.options.job.out.is_none())
     }
 
     pub(super) fn scope(&self) -> Scope {
-        Scope::new(self.args.node.store.as_deref(), Some(&self.network))
+        Scope::new(self.options.job.store.as_deref(), Some(&self.network))
     }
 
     fn new_entry(&self, spec: &Spec, network_id: Hash, name: Option<String>) -> Entry {
@@ -51,6 +49,7 @@ impl Session {
         }
     }
 
+    /// The catalogue's entry for the run, not yet recorded.
     pub(super) fn entry_of(&self, selected: &SelectedRun) -> Entry {
         let spec = selected.inputs.spec();
         let entry = self.new_entry(
@@ -58,15 +57,15 @@ impl Session {
             run_info(spec, &self.network, None, None).id,
             selected.name.clone(),
         );
-        match selected.inputs.run().filter(|_| selected.is_new) {
-            _ if selected.is_demonstration && self.role != Role::Asked => {
-                Entry { role: Role::Helped, has_helped: false, ..entry }
-            }
-            Some(run) => {
-                let command = entry_for(&self.given, run, self.scope()).command;
-                Entry { role: Role::Asked, command, is_disposable: false, ..entry }
-            }
-            None => entry,
+        if selected.is_demonstration && self.role != Role::Asked {
+            Entry { role: Role::Helped, has_helped: false, ..entry }
+        } else if selected.is_new
+            && let Some(run) = selected.inputs.run()
+        {
+            let command = entry_for(&self.given, run, self.scope()).command;
+            Entry { role: Role::Asked, command, is_disposable: false, ..entry }
+        } else {
+            entry
         }
     }
 
@@ -75,14 +74,15 @@ impl Session {
         &self,
         found: &FoundRun,
         sink: &mut dyn EventSink,
-    ) -> Result<(), CommandError> {
+    ) -> Result<(), F::Error> {
         let spec = found.spec()?;
         if self.role == Role::Asked || found.is_demonstration() {
             return Ok(());
         }
+
         let entry = Entry { role: Role::Helped, ..self.new_entry(spec, found.id, found.name()) };
         let is_fetched = Source::of_id(&spec.data).is_none()
-            && !(found.is_complete() && skips_data(found, &self.args, &self.given));
+            && !(found.is_complete() && skips_data(&self.env, found, &self.options, &self.given));
         let parts = [
             if is_fetched { found.data_bytes() } else { 0 },
             checkpoints_len(&spec.network).saturating_mul(STORED_STEPS),
@@ -91,21 +91,19 @@ impl Session {
             spec.baseline().map_or(0, |quick| quick.file.size().saturating_mul(2)),
         ];
         let needed = parts.into_iter().fold(0, u64::saturating_add);
-        let space = u64::from(self.args.helper_space) << 20;
+        let space = self.options.helper_space;
         if self.is_helper() && needed > space {
-            return Err(CommandError::Declined(format!(
-                "the run needs about {} of disk space, and this helper may use {}; raise --helper-space",
-                megabytes(needed),
-                megabytes(space)
-            )));
+            return Err(SessionError::NoSpace { needed, space }.into());
         }
+
         let entry = self.catalogue.record(entry, None);
-        let helped = HelpedRuns::of(Env::process()).filter(|_| self.is_helper());
-        for old in helped.iter().flat_map(|helped| helped.prune(&entry, space - needed)) {
-            note(
-                sink,
-                format!("removed this machine's copy of run {}, to make room", old.run.short()),
-            );
+        if let Some(helped) = HelpedRuns::of(&self.env)
+            && self.is_helper()
+        {
+            for old in helped.prune(&entry, space - needed) {
+                let id = old.run.short();
+                note(sink, format!("removed this machine's copy of run {id}, to make room"));
+            }
         }
         Ok(())
     }
@@ -113,13 +111,13 @@ impl Session {
     /// Records the run, and asks for it if this machine starts it. A helper that merely resumes it does not.
     pub(super) fn record(&mut self, selected: &mut SelectedRun) -> Entry {
         let entry = self.entry_of(selected);
-        let known = Env::process().requests().of(entry.network_id);
+        let known = self.env.requests().of(entry.network_id);
         let asks_again =
             self.role == Role::Asked && known.get(&self.network.machine.id().key()).is_some();
         let asks = selected.is_new
-            || selected.is_resumed && (asks_again || known.requesters().next().is_none());
+            || (selected.is_resumed && (asks_again || known.requesters().next().is_none()));
         let entry = record_run(
-            Env::process(),
+            &self.env,
             &self.catalogue,
             entry,
             selected.ticket.take(),
@@ -130,6 +128,7 @@ impl Session {
     }
 }
 
+/// How far the job has come, as the catalogue lists it.
 pub(super) fn percent(state: &OwnState) -> u8 {
     match state.standing {
         Standing::Needed | Standing::Complete => 100,
@@ -141,6 +140,7 @@ pub(super) fn percent(state: &OwnState) -> u8 {
 
 /// Records the machines that join the run, and its completion, until the node ends.
 pub(super) async fn keep_recording(
+    env: Env,
     mut entry: Entry,
     me: MachineId,
     net: Handle,
@@ -161,15 +161,16 @@ pub(super) async fn keep_recording(
         if percent(&state.borrow_and_update()) == 100 {
             entry.percent = 100;
         }
+
         if entry != before {
             let Entry { members, percent, .. } = entry.clone();
             let change = move |recorded: &mut Entry| {
                 recorded.members = members;
                 recorded.percent = recorded.percent.max(percent);
             };
-            // A panic there has been logged.
-            let _ =
-                spawn_blocking(move || Catalogue::of(Env::process()).amend(&before, change)).await;
+            let env = env.clone();
+            // A panic in the task has been logged.
+            let _ = spawn_blocking(move || Catalogue::of(&env).amend(&before, change)).await;
         }
         if let Ok(Err(_)) = tokio::time::timeout(RECORD_INTERVAL, state.changed()).await {
             return;

@@ -5,18 +5,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ffp2p_proto::{AUDIT_ALL, Checkpoint};
 
+use super::SessionOptions;
 use crate::{
-    app::{
-        cli::JoinArgs,
-        commands::shared::{backbone::may_download, error::CommandError},
-    },
     cache::Cache,
     data::{PRIVATE, Reading, Source},
     env::Env,
     events::EventSink,
     job::{Mode, PreparedJob},
     node::{
-        Announcement, Arrival, Inputs,
+        Announcement, Arrival, Inputs, JoinError, Network,
         description::{
             Invitation, aim,
             preparation::{Preparation, announcement},
@@ -24,6 +21,7 @@ use crate::{
         joining::{
             discovery::FoundRun,
             loading::{load_for_model, load_run},
+            search::Joinable,
             unfinished_runs::as_found,
         },
         lifecycle::{lookout::Lookout, offers::Offer},
@@ -32,11 +30,12 @@ use crate::{
     train::config::RunConfig,
 };
 
-pub(super) struct SelectedRun {
-    pub(super) inputs: Inputs,
-    pub(super) name: Option<String>,
+/// A run whose inputs are on this machine, or on their way.
+pub(crate) struct SelectedRun {
+    pub(crate) inputs: Inputs,
+    pub(crate) name: Option<String>,
     /// Whether the flags describe it, rather than a peer or the store.
-    pub(super) is_new: bool,
+    pub(crate) is_new: bool,
     /// Whether it was found only on disk.
     pub(super) is_resumed: bool,
     /// Whether another machine was training it.
@@ -45,7 +44,7 @@ pub(super) struct SelectedRun {
     pub(super) is_demonstration: bool,
     /// Stands in for the node until that starts.
     pub(super) announcement: Option<Announcement>,
-    /// Holds its place in the catalogue until then.
+    /// Holds the run's place in the catalogue until it is recorded.
     pub(super) ticket: Option<Ticket>,
     /// Its last checkpoints, if a helper has finished it.
     pub(super) fetched: Vec<(Checkpoint, Bytes)>,
@@ -82,6 +81,16 @@ pub(crate) enum Target {
     Invitation(Invitation),
 }
 
+impl From<Joinable> for Target {
+    fn from(found: Joinable) -> Self {
+        match found {
+            Joinable::Run(run) => Self::Run(Choice::on_network(*run)),
+            Joinable::Preparation(preparation) => Self::Later(Some(preparation)),
+            Joinable::Invitation(invitation) => Self::Invitation(invitation),
+        }
+    }
+}
+
 /// Where the run comes from.
 pub(crate) enum Choice {
     Flags,
@@ -107,132 +116,143 @@ impl Choice {
         candidate.kept.is_none().then_some(&candidate.found)
     }
 
-    pub(crate) fn on_disk(kept: KeptRun) -> Self {
-        Self::Existing(Box::new(Candidate {
-            found: as_found(Env::process(), &kept),
-            kept: Some(kept),
-        }))
+    pub(crate) fn on_disk(env: &Env, kept: KeptRun) -> Self {
+        Self::Existing(Box::new(Candidate { found: as_found(env, &kept), kept: Some(kept) }))
     }
 }
 
-/// Reads or fetches the run's inputs. A run that is not on the network yet is announced meanwhile.
-pub(super) async fn load(
-    choice: Choice,
-    args: &JoinArgs,
-    given: &RunConfig,
-    node: &ffp2p_net::Config,
-    network: &mut ffp2p_net::Config,
-    sink: &mut dyn EventSink,
-) -> Result<SelectedRun, CommandError> {
-    let node = ffp2p_net::Config { secret: network.secret.clone(), ..node.clone() };
-    let name = args.node.name.clone();
-    match choice {
-        Choice::Existing(candidate) => {
-            load_existing(*candidate, args, given, &node, network, sink).await
+/// Turns a [`Choice`] into a [`SelectedRun`].
+pub(super) struct Loader<'a> {
+    pub(super) env: &'a Env,
+    pub(super) options: &'a SessionOptions,
+    pub(super) given: &'a RunConfig,
+    /// The network of the node that will train the run.
+    pub(super) network: &'a Network,
+}
+
+impl Loader<'_> {
+    /// Reads or fetches the run's inputs. A run that is not on the network yet is announced meanwhile.
+    pub(super) async fn load(
+        &self,
+        choice: Choice,
+        visitor: &mut Network,
+        sink: &mut dyn EventSink,
+    ) -> Result<SelectedRun, JoinError> {
+        let name = self.options.job.name.clone();
+        match choice {
+            Choice::Existing(candidate) => self.load_existing(*candidate, visitor, sink).await,
+            Choice::Offered(offer) => {
+                let fetched = offer
+                    .fetch_checkpoints(
+                        self.env,
+                        Lookout::open(self.env, visitor).await?.net(),
+                        sink,
+                    )
+                    .await?;
+                aim(visitor, offer.network_id());
+                let inputs =
+                    Inputs::ModelOnly { spec: Box::new(offer.spec().clone()), samples: None };
+                Ok(SelectedRun {
+                    fetched,
+                    ..SelectedRun::joined(inputs, name.or(offer.summary().name))
+                })
+            }
+            // A name means that somebody wants this run.
+            Choice::Demonstration if name.is_none() => {
+                self.prepare(Mode::Demonstration(self.network), sink).await
+            }
+            Choice::Demonstration | Choice::Flags => {
+                self.prepare(Mode::Node(self.network), sink).await
+            }
         }
-        Choice::Offered(offer) => {
-            let fetched = offer
-                .fetch_checkpoints(
-                    Env::process(),
-                    Lookout::open(Env::process(), network).await?.net(),
-                    sink,
-                )
-                .await?;
-            aim(network, offer.network_id());
-            let inputs = Inputs::ModelOnly { spec: Box::new(offer.spec().clone()), samples: None };
-            Ok(SelectedRun {
-                fetched,
-                ..SelectedRun::joined(inputs, name.or(offer.summary().name))
-            })
-        }
-        Choice::Flags => prepare(false, args, given, &node, sink).await,
-        // A name means that somebody wants this run.
-        Choice::Demonstration => prepare(name.is_none(), args, given, &node, sink).await,
+    }
+
+    async fn load_existing(
+        &self,
+        Candidate { found, kept }: Candidate,
+        visitor: &mut Network,
+        sink: &mut dyn EventSink,
+    ) -> Result<SelectedRun, JoinError> {
+        let Self { env, options, given, network } = *self;
+        let name = options.job.name.clone().or_else(|| found.name());
+        let is_demonstration = found.is_demonstration() && options.run.is_none();
+        let is_resumed = kept.is_some();
+        let had_workers = found.is_complete() || found.workers() > 0;
+
+        // A stored run that lacks its lock will be refused, and must not be announced either.
+        let announcement = if let Some(kept) = &kept
+            && (network.secret.is_some() || !Guard::Secret.is_recorded_for(kept))
+            && (network.allowed.is_some() || !Guard::AllowList.is_recorded_for(kept))
+        {
+            let info = announcement(name.clone(), kept.data().as_deref());
+            Some(Announcement::start(env, network, info, None, None, sink.gauge()))
+        } else {
+            None
+        };
+
+        let is_complete = found.is_complete()
+            || kept.as_ref().is_some_and(|kept| kept.is_complete() && kept.data().is_none());
+        let mut arrival = None;
+        let inputs = if is_complete && skips_data(env, &found, options, given) {
+            load_for_model(env, &found, kept.as_ref(), visitor, sink).await?
+        } else {
+            load_run(
+                env,
+                found,
+                kept,
+                given,
+                visitor,
+                options.may_download,
+                Some(&mut arrival),
+                sink,
+            )
+            .await?
+            .into()
+        };
+        Ok(SelectedRun {
+            is_resumed,
+            had_workers,
+            arrival,
+            is_demonstration,
+            announcement,
+            ..SelectedRun::joined(inputs, name)
+        })
+    }
+
+    /// Builds the run that the flags describe.
+    async fn prepare(
+        &self,
+        mode: Mode<'_>,
+        sink: &mut dyn EventSink,
+    ) -> Result<SelectedRun, JoinError> {
+        // This blocks only the command's own thread, which is none of the runtime's workers.
+        let prepared = self.options.job.prepare(self.env, mode, sink)?;
+        let PreparedJob { config, run, name, ticket, announcement, .. } =
+            prepared.or_federated_run(self.env, self.network, sink).await?;
+        Ok(SelectedRun {
+            is_new: true,
+            had_workers: false,
+            flags: Some(config),
+            is_demonstration: matches!(mode, Mode::Demonstration(_)),
+            announcement,
+            ticket,
+            ..SelectedRun::joined(run.into(), name)
+        })
     }
 }
 
 /// Whether a node for this run, once it is complete, does without the data. It would have to fetch them only to audit.
-pub(super) fn skips_data(found: &FoundRun, args: &JoinArgs, given: &RunConfig) -> bool {
+pub(super) fn skips_data(
+    env: &Env,
+    found: &FoundRun,
+    options: &SessionOptions,
+    given: &RunConfig,
+) -> bool {
     let Ok(spec) = found.spec() else { return false };
-    let is_cached = || Cache::of_user().is_ok_and(|cache| cache.has(&spec.data));
     given.data.is_none()
         && given.reading == Reading::default()
-        && args.node.keep.audit < AUDIT_ALL
+        && options.job.audit_percent < AUDIT_ALL
         && !spec.data.starts_with(PRIVATE)
         && Source::of_id(&spec.data).is_none()
-        && !is_cached()
-}
-
-async fn load_existing(
-    Candidate { found, kept }: Candidate,
-    args: &JoinArgs,
-    given: &RunConfig,
-    node: &ffp2p_net::Config,
-    network: &mut ffp2p_net::Config,
-    sink: &mut dyn EventSink,
-) -> Result<SelectedRun, CommandError> {
-    let name = args.node.name.clone().or_else(|| found.name());
-    let is_demonstration = found.is_demonstration() && args.run.is_none();
-    // A stored run that lacks its lock will be refused, and must not be announced either.
-    let is_guarded = |kept: &&KeptRun| {
-        (node.secret.is_some() || !Guard::Secret.is_recorded_for(kept))
-            && (node.allowed.is_some() || !Guard::AllowList.is_recorded_for(kept))
-    };
-    let announce = |kept: &KeptRun| {
-        let run = announcement(name.clone(), kept.data().as_deref());
-        Announcement::start(Env::process(), node, run, None, None, sink.gauge())
-    };
-    let announcement = kept.as_ref().filter(is_guarded).map(announce);
-    let is_resumed = kept.is_some();
-    let had_workers = found.is_complete() || found.workers() > 0;
-    let is_complete = found.is_complete()
-        || kept.as_ref().is_some_and(|kept| kept.is_complete() && kept.data().is_none());
-    let mut arrival = None;
-    let inputs = match is_complete && skips_data(&found, args, given) {
-        true => load_for_model(Env::process(), &found, kept.as_ref(), network, sink).await?,
-        false => load_run(
-            Env::process(),
-            found,
-            kept,
-            given,
-            network,
-            may_download,
-            Some(&mut arrival),
-            sink,
-        )
-        .await?
-        .into(),
-    };
-    Ok(SelectedRun {
-        is_resumed,
-        had_workers,
-        arrival,
-        is_demonstration,
-        announcement,
-        ..SelectedRun::joined(inputs, name)
-    })
-}
-
-/// Builds the run that the flags describe.
-async fn prepare(
-    is_demonstration: bool,
-    args: &JoinArgs,
-    given: &RunConfig,
-    node: &ffp2p_net::Config,
-    sink: &mut dyn EventSink,
-) -> Result<SelectedRun, CommandError> {
-    let mode = if is_demonstration { Mode::Demonstration(node) } else { Mode::Node(node) };
-    // This blocks only the command's own thread, which is none of the runtime's workers.
-    let prepared = args.job(given).prepare(Env::process(), mode, sink)?;
-    let PreparedJob { config, run, name, ticket, announcement, .. } =
-        prepared.or_federated_run(Env::process(), node, sink).await?;
-    Ok(SelectedRun {
-        is_new: true,
-        had_workers: false,
-        flags: Some(config),
-        is_demonstration,
-        announcement,
-        ticket,
-        ..SelectedRun::joined(run.into(), name)
-    })
+        && !Cache::of(env).is_ok_and(|cache| cache.has(&spec.data))
 }

@@ -1,22 +1,16 @@
-//! The node of one run: its store and its notes.
+//! The node of one run: its store, its launch and its departure.
+
+use std::sync::Arc;
 
 use ffp2p_proto::{Config, phases::Standing};
 
 use super::{
-    Session,
+    Frontend, NodeFacts, Recall, Session,
     finished_elsewhere::until_offered,
     records::{keep_recording, percent},
     selected_run::SelectedRun,
 };
 use crate::{
-    app::{
-        cli::{JoinArgs, NodeArgs},
-        commands::join::running::{Recall, run_node},
-        commands::shared::{
-            access::enforce_recorded_guards, error::CommandError, run_notes::RunNotes,
-        },
-    },
-    env::Env,
     events::EventSink,
     node::{Departure, Fits, Launch, Node, Settings, joining::federated_tables::adopt_statistics},
     store::{
@@ -24,9 +18,7 @@ use crate::{
         kept::{catalogue::Entry, opening::OpenStore},
     },
     train::config::{
-        RunConfig,
         repeated::notes_on_earlier_run,
-        run_inputs::recorded_data_path,
         start::{Start, When},
     },
 };
@@ -43,14 +35,14 @@ struct Exits {
     awaits_offer: bool,
 }
 
-impl Session {
+impl<F: Frontend> Session<F> {
     /// Runs a node until it ends or must switch runs.
     pub(super) fn train(
         &mut self,
         selected: &mut SelectedRun,
         mut sink: Box<dyn EventSink>,
         recall: Option<Recall>,
-    ) -> Result<Option<Departure>, CommandError> {
+    ) -> Result<Option<Departure>, F::Error> {
         let announcement = selected.announcement.take();
         let draft = self.entry_of(selected);
         let earlier_run = if self.moves == 0 {
@@ -62,59 +54,85 @@ impl Session {
         let entry = self.record(selected);
         let may_be_offered = self.fetch_if_finished(selected, &entry, &mut *sink)?;
         let fetched = std::mem::take(&mut selected.fetched);
-        let JoinArgs { ref node, exit_when_done, leave_on_eof, .. } = self.args;
+
         let SelectedRun { ref inputs, ref name, is_demonstration, .. } = *selected;
-        name.iter().for_each(|name| sink.on_run_name(name));
-        // `up` prints these notes once for all its nodes.
-        if !leave_on_eof {
-            sink = self.with_notes(sink, selected, earlier_run, disk.is_some());
+        if let Some(name) = name {
+            sink.on_run_name(name);
         }
+        let exit_when_done = self.config.exit_when_done;
+        let facts = NodeFacts {
+            selected,
+            given: &self.given,
+            earlier_run,
+            threads: self.options.threads,
+            has_moved: self.moves > 0,
+            is_locked: self.network.secret.is_some(),
+            on_disk: disk.is_some(),
+            exit_when_done,
+            helps_all_day: self.helps_all_day,
+        };
+        let sink = self.frontend.with_notes(sink, facts);
+
         self.follower.loaded(entry.network_id, inputs.spec(), is_demonstration);
         let untrained = disk.as_ref().and_then(Untrained::of);
         let fits = self.fits(selected, disk.is_none() || untrained.is_some());
         let settings = Settings {
-            threads: self.threads,
-            nice: node.nice,
+            threads: self.options.threads,
+            nice: self.options.nice,
             name: name.clone(),
             config: Config { on_disk: disk.is_some(), ..self.config.clone() },
-            out: node.output.out.clone(),
+            out: self.options.job.out.clone(),
             disk,
             durability,
         };
-        announcement.into_iter().for_each(|announcement| self.runtime.block_on(announcement.end()));
-        let arrival = selected.arrival.as_ref().map(std::sync::Arc::downgrade).unwrap_or_default();
-        let launch = Launch { arrival, inputs: inputs.clone(), is_demonstration, fetched };
-        let mut started = self.runtime.block_on(Node::launch(
-            Env::process(),
-            launch,
-            self.network.clone(),
-            settings,
-            sink,
-        ))?;
-        if node.output.has_page() && !exit_when_done {
-            started.report_final_confusion();
+        if let Some(announcement) = announcement {
+            self.runtime.block_on(announcement.end());
         }
+        let arrival = selected.arrival.as_ref().map(Arc::downgrade).unwrap_or_default();
+        let launch = Launch { arrival, inputs: inputs.clone(), is_demonstration, fetched };
+        let launching = Node::launch(&self.env, launch, self.network.clone(), settings, sink);
+        let mut node = self.runtime.block_on(launching)?;
+        if self.options.has_page && !exit_when_done {
+            node.report_final_confusion();
+        }
+
         // Only one node of a process can read its standard input.
-        let awaits_offer = may_be_offered && !leave_on_eof && self.moves < MAX_MOVES;
-        let departure =
-            self.attend(started, &entry, Exits { fits, recall, is_demonstration, awaits_offer })?;
-        let abandoned = untrained.filter(|_| match &departure {
-            Some(Departure::Move(to)) => to.spec != *inputs.spec(),
-            Some(Departure::Recalled(finished)) => {
-                is_demonstration
-                    && finished.is_none()
-                    && !Env::process().requests().is_stopped(entry.network_id)
-            }
-            None => false,
-        });
-        match abandoned.map(|run| run.discard(self.args.node.store.is_none())) {
-            Some(Err(error)) => tracing::debug!(%error, "a run that was given up stays on disk"),
-            Some(Ok(())) if entry.stores(&self.catalogue.state()).is_empty() => {
-                self.catalogue.forget(&entry)
-            }
-            Some(Ok(())) | None => {}
+        let awaits_offer = may_be_offered && !self.options.has_parent && self.moves < MAX_MOVES;
+        let exits = Exits { fits, recall, is_demonstration, awaits_offer };
+        let departure = self.attend(node, &entry, exits)?;
+        if let Some(untrained) = untrained
+            && let Some(departure) = &departure
+        {
+            self.discard_if_abandoned(untrained, departure, selected, &entry);
         }
         Ok(departure)
+    }
+
+    /// Deletes a run that had no stored work at its start, if the node has given it up for another.
+    fn discard_if_abandoned(
+        &self,
+        untrained: Untrained,
+        departure: &Departure,
+        selected: &SelectedRun,
+        entry: &Entry,
+    ) {
+        let is_abandoned = match departure {
+            Departure::Move(to) => to.spec != *selected.inputs.spec(),
+            Departure::Recalled(finished) => {
+                selected.is_demonstration
+                    && finished.is_none()
+                    && !self.env.requests().is_stopped(entry.network_id)
+            }
+        };
+        if !is_abandoned {
+            return;
+        }
+
+        if let Err(error) = untrained.discard(self.options.job.store.is_none()) {
+            tracing::debug!(%error, "a run that was given up stays on disk");
+        } else if entry.stores(&self.catalogue.state()).is_empty() {
+            self.catalogue.forget(entry);
+        }
     }
 
     /// Runs a started node, and records how far it comes.
@@ -123,111 +141,79 @@ impl Session {
         node: Node,
         entry: &Entry,
         exits: Exits,
-    ) -> Result<Option<Departure>, CommandError> {
+    ) -> Result<Option<Departure>, F::Error> {
         let net = node.net().clone();
         let own_state = node.own_state();
         self.runtime.spawn(keep_recording(
+            self.env.clone(),
             entry.clone(),
             self.network.machine.id(),
             net.clone(),
             own_state.clone(),
         ));
+
         let state = || {
             let state = *own_state.borrow();
-            let may_leave = !exits.is_demonstration
-                || state.allows_giving_way(self.args.node.output.out.is_some());
+            let may_leave =
+                !exits.is_demonstration || state.allows_giving_way(self.options.job.out.is_some());
             (may_leave && !state.is_leaving).then_some(state)
         };
         let is_training = || state().is_some_and(|state| state.standing == Standing::Unfinished);
         let called_away = async {
             tokio::select! {
                 dismissal = self.follower.watch_node(&net, self.network.secret.is_some(), state) => dismissal,
-                dismissal = until_offered(entry, &self.network, is_training), if exits.awaits_offer => dismissal,
+                dismissal = until_offered(&self.env, entry, &self.network, is_training), if exits.awaits_offer => dismissal,
             }
         };
-        let departure = self.runtime.block_on(run_node(
-            node,
-            exits.fits,
-            called_away,
-            &self.signals,
-            &self.args,
-            exits.recall,
-        ));
+        let running = self.frontend.run_node(node, exits.fits, called_away, exits.recall);
+        let departure = self.runtime.block_on(running);
+
         let reached = percent(&own_state.borrow());
         self.catalogue.amend(entry, |entry| entry.percent = reached);
-        self.catalogue.sync_requests(entry, Env::process().requests());
+        self.catalogue.sync_requests(entry, self.env.requests());
         departure
     }
 
-    /// Also records what resuming needs.
+    /// Opens the run's store, and records what resuming needs.
     fn open_store(
         &mut self,
         selected: &SelectedRun,
         draft: &Entry,
         sink: &mut dyn EventSink,
-    ) -> Result<OpenStore, CommandError> {
+    ) -> Result<OpenStore, F::Error> {
         // A store that the catalogue does not know counts as the user's own.
         if selected.is_demonstration {
             self.catalogue.record(draft.clone(), None);
         }
-        Env::process().requests().pin(draft.network_id);
-        self.catalogue.load_requests(draft, Env::process().requests());
+        self.env.requests().pin(draft.network_id);
+        self.catalogue.load_requests(draft, self.env.requests());
 
-        let store = self.args.node.store.as_deref();
         let start = Start {
             spec: selected.inputs.spec(),
             run: selected.inputs.run(),
             config: &self.given,
-            store,
+            store: self.options.job.store.as_deref(),
             user: StoreUser::Node,
             records_samples: When::OnDisk,
             records_flags: selected.is_new,
             records_data_path: When::InDefaultStore,
             caches_start_model: When::InDefaultStore,
         };
-        let siblings = store.is_none() || self.args.leave_on_eof;
-        start.open(Env::process(), sink, |disk| {
-            enforce_recorded_guards(&mut self.network, draft.network_id, disk, siblings)
+        start.open(&self.env, sink, |disk| match disk {
+            Some(disk) => self.frontend.enforce_guards(&mut self.network, draft.network_id, disk),
+            None => Ok(()),
         })
     }
 
     /// The runs that the node may switch to. Work that was stored before it started is never abandoned.
     fn fits(&self, selected: &SelectedRun, is_untrained: bool) -> Option<Fits> {
+        if self.moves >= MAX_MOVES || self.network.run.is_some() {
+            return None;
+        }
         let own = selected.inputs.run()?.clone();
-        let given = self.given.clone();
-        let fits = Fits(Box::new(move |spec| {
-            is_untrained && adopt_statistics(Env::process(), spec, &own, &given).is_some()
-        }));
-        (self.moves < MAX_MOVES && self.network.run.is_none()).then_some(fits)
-    }
-
-    fn with_notes(
-        &self,
-        sink: Box<dyn EventSink>,
-        selected: &SelectedRun,
-        earlier_run: Vec<String>,
-        on_disk: bool,
-    ) -> Box<dyn EventSink> {
-        let NodeArgs { output, store, .. } = &self.args.node;
-        let spec = selected.inputs.spec();
-        let mut notes = RunNotes::new(sink, output);
-        notes.cached_data(spec);
-        if let Some(run) = selected.inputs.run() {
-            notes.explain_score(run);
-            notes.watch_private_data(spec);
-            let data = self.given.data.clone().or_else(|| recorded_data_path(Env::process(), spec));
-            notes.judge_photos(&RunConfig { data, ..self.given.clone() }, run, self.threads);
-            if selected.is_new && self.moves == 0 {
-                notes.started(spec, selected.name.as_deref(), self.network.secret.is_some());
-                notes.machine_limit(&self.given, run);
-            }
-        }
-        notes.earlier_run(earlier_run);
-        if !self.args.exit_when_done {
-            notes.stays(on_disk || output.out.is_some(), self.helps_all_day);
-        } else if output.has_page() {
-            notes.replay(output, spec, store.is_none() && on_disk);
-        }
-        Box::new(notes)
+        let (env, given) = (self.env.clone(), self.given.clone());
+        Some(Fits(Box::new(move |spec| {
+            is_untrained && adopt_statistics(&env, spec, &own, &given).is_some()
+        })))
     }
 }

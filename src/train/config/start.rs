@@ -45,18 +45,16 @@ pub(crate) struct Start<'a> {
 }
 
 impl Start<'_> {
-    /// If the run has a store on disk, `on_opened` sees it before anything is recorded, and may refuse it.
+    /// Opens the store. `on_opened` sees it before anything is recorded, and may refuse it.
     pub(crate) fn open<E: From<StoreError>>(
         self,
         env: &Env,
         sink: &mut dyn EventSink,
-        on_opened: impl FnOnce(&Disk) -> Result<(), E>,
+        on_opened: impl FnOnce(Option<&Disk>) -> Result<(), E>,
     ) -> Result<OpenStore, E> {
         let opened = open_store(env, self.store, self.spec, self.user, sink)?;
         let disk = opened.disk.as_ref();
-        if let Some(disk) = disk {
-            on_opened(disk)?;
-        }
+        on_opened(disk)?;
 
         let Some(run) = self.run else { return Ok(opened) };
         let applies = |when| match when {

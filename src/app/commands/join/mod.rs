@@ -1,23 +1,82 @@
 //! `ffp2p join`: runs one node until the run is complete or the user stops it.
 
-pub(crate) mod run_selection;
-pub(crate) mod running;
+mod frontend;
+mod run_selection;
+mod running;
 
+use ffp2p_proto::Config;
 pub(super) use running::{HAS_SIBLINGS, SIBLING};
 
+use self::frontend::Terminal;
 use super::shared::{
+    backbone::may_download,
     checks::{check_ending, thread_count},
     dry_run,
     error::CommandError,
+    protocol_config::protocol_config,
+    signals::Signals,
 };
-use crate::{app::cli::JoinArgs, env::Env, job::session, train::pipeline::budget::Budget};
+use crate::{
+    app::{awake::stay_awake_while_busy, cli::JoinArgs},
+    env::Env,
+    job::session::{Session, SessionOptions},
+    node::{Network, NodeError},
+    system::entropy::private_seed,
+    train::{config::RunConfig, pipeline::budget::Budget},
+};
 
 pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
-    if args.node.output.dry_run {
+    let node = &args.node;
+    if node.output.dry_run {
         return run_dry(args);
     }
-    args.node.output.out.as_deref().map_or(Ok(()), check_ending)?;
-    session::Session::new(args)?.run()
+    if let Some(out) = &node.output.out {
+        check_ending(out)?;
+    }
+
+    let signals = Signals::listen_as_node()?;
+    let threads = thread_count(node.threads, 1)?;
+    let mut network = Network { limit_mbit: args.limit_mbit, ..node.network.node()? };
+    network.name = node.node_name.clone().unwrap_or(network.name);
+    network.check().map_err(NodeError::from)?;
+    let config = Config {
+        exit_when_done: args.exit_when_done,
+        audit_seed: private_seed(),
+        ..protocol_config(&node.keep)?
+    };
+    if args.stop_on_eof {
+        signals.stop_on_eof();
+    }
+    let given = node.spec.clone().read()?;
+    let site = node.output.site(false)?;
+
+    let options = SessionOptions {
+        job: args.job(&given),
+        run: args.run.clone(),
+        waits: args.wait,
+        helps_all_day: helps_all_day(&args, &given),
+        helper_space: u64::from(args.helper_space) << 20,
+        threads,
+        nice: node.nice,
+        is_apart: args.apart,
+        has_parent: args.leave_on_eof,
+        has_page: node.output.has_page(),
+        may_download,
+    };
+    let terminal = Terminal { args, signals, site };
+    let session = Session::new(Env::process(), terminal, options, given, network, config)?;
+    stay_awake_while_busy();
+    session.run()
+}
+
+/// Whether the node goes on from run to run, because nothing that was typed belongs to one run.
+fn helps_all_day(args: &JoinArgs, given: &RunConfig) -> bool {
+    let names_a_run = args.run.is_some()
+        || args.new
+        || args.node.time.limit.is_some()
+        || args.node.name.is_some()
+        || *given != RunConfig::default();
+    !names_a_run && args.node.output.out.is_none() && !args.exit_when_done && !args.leave_on_eof
 }
 
 fn run_dry(args: JoinArgs) -> Result<(), CommandError> {
@@ -26,10 +85,11 @@ fn run_dry(args: JoinArgs) -> Result<(), CommandError> {
         let text = "--dry-run does not look for runs on the network; name your data with --data";
         return Err(CommandError::Usage(text.to_owned()));
     }
+
+    let env = Env::process();
     let job = args.job(&given).threads(thread_count(args.node.threads, 1)?);
     job.check_sharing()?;
-    let previews_rooms = job.shares_features(Env::process());
-    let budget =
-        job.budget(Env::process(), false).map(|budget| Budget { previews_rooms, ..budget });
+    let previews_rooms = job.shares_features(env);
+    let budget = job.budget(env, false).map(|budget| Budget { previews_rooms, ..budget });
     dry_run::run(&job, &args.node.output, budget)
 }

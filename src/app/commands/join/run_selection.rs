@@ -17,18 +17,18 @@ use crate::{
     data::Reading,
     env::Env,
     events::{EventSink, notes::note},
-    job::session::selected_run::{Choice, Target},
+    job::session::{Choice, Target},
     node::{
         JoinError,
         joining::{
             candidates::Candidates,
             discovery::{FoundRun, add_details},
-            search::{Joinable, discover_runs, find_joinable},
+            search::{discover_runs, find_joinable},
             unfinished_runs::{kept_by_name, resumable_runs, several_unfinished},
         },
         lifecycle::{
             lookout::Lookout,
-            offers::{Offer, find_offer, past_runs},
+            offers::{find_offer, past_runs},
         },
     },
     spec::SpecBuilder,
@@ -42,18 +42,8 @@ use crate::{
 /// Attempts that the user has at the prompt.
 const MAX_ANSWERS: usize = 5;
 
-/// Whether the node goes on from run to run, because nothing that was typed belongs to one run.
-pub(crate) fn helps_all_day(args: &JoinArgs, given: &RunConfig) -> bool {
-    let names_a_run = args.run.is_some()
-        || args.new
-        || args.node.time.limit.is_some()
-        || args.node.name.is_some()
-        || *given != RunConfig::default();
-    !names_a_run && args.node.output.out.is_none() && !args.exit_when_done && !args.leave_on_eof
-}
-
 /// If the run is locked, this prompts for its secret and stores it in `network`.
-pub(crate) async fn choose(
+pub(super) async fn choose(
     args: &JoinArgs,
     given: &RunConfig,
     network: &mut ffp2p_net::Config,
@@ -67,6 +57,7 @@ pub(crate) async fn choose(
         && node.time.limit.is_none()
         && given.settings == SpecBuilder::default()
         && (given.init.is_none() || run.is_some());
+
     match run {
         Some(_) if !is_plain => {
             let text = "--run: its settings come from the run; leave the other ones out";
@@ -88,50 +79,36 @@ pub(crate) async fn choose(
 
 /// Looks for an invitation or a run on the network, then for a run on disk, then for a model that a helper offers.
 async fn find_named(network: &mut ffp2p_net::Config, run: &str) -> Result<Target, CommandError> {
-    let find = async |network: &mut ffp2p_net::Config| match find_joinable(
-        Env::process(),
-        network,
-        Some(run),
-    )
-    .await
-    {
-        // The locked machine may have nothing to do with this run.
-        Err(locked @ JoinError::Locked { .. }) => {
-            let offer = find_offered(network, run).await?.ok_or(locked)?;
-            Ok(Target::Run(Choice::Offered(Box::new(offer))))
+    let env = Env::process();
+    let found = unlocking(network, async |network: &mut ffp2p_net::Config| {
+        match find_joinable(env, network, Some(run)).await {
+            // The locked machine may have nothing to do with this run.
+            Err(locked @ JoinError::Locked { .. }) => {
+                find_offered(network, run).await?.ok_or(locked)
+            }
+            found => found.map(Target::from),
         }
-        found => found.map(target),
-    };
-    match unlocking(network, find).await {
-        Err(CommandError::NothingYet(nobody)) => {
-            Ok(Target::Run(match kept_by_name(Env::process(), network, run) {
-                Some(kept) => Choice::on_disk(kept),
-                None => Choice::Offered(Box::new(
-                    find_offered(network, run).await?.ok_or(CommandError::NothingYet(nobody))?,
-                )),
-            }))
-        }
-        found => found,
+    })
+    .await;
+    let Err(CommandError::NothingYet(nobody)) = found else { return found };
+
+    match kept_by_name(env, network, run) {
+        Some(kept) => Ok(Target::Run(Choice::on_disk(env, kept))),
+        None => find_offered(network, run).await?.ok_or(CommandError::NothingYet(nobody)),
     }
 }
 
 async fn find_offered(
     network: &ffp2p_net::Config,
     asked: &str,
-) -> Result<Option<Offer>, JoinError> {
-    let lookout = Lookout::open(Env::process(), network).await?;
-    let mut all = Candidates::new(Env::process(), network);
+) -> Result<Option<Target>, JoinError> {
+    let env = Env::process();
+    let lookout = Lookout::open(env, network).await?;
+    let mut all = Candidates::new(env, network);
     all.add_past(past_runs(lookout.net()).await);
     let Some(run) = all.select(Some(asked))?.and_then(|chosen| chosen.run) else { return Ok(None) };
-    Ok(find_offer(lookout.net(), run, |_| true).await)
-}
-
-fn target(found: Joinable) -> Target {
-    match found {
-        Joinable::Run(run) => Target::Run(Choice::on_network(*run)),
-        Joinable::Preparation(preparation) => Target::Later(Some(preparation)),
-        Joinable::Invitation(invitation) => Target::Invitation(invitation),
-    }
+    let offer = find_offer(lookout.net(), run, |_| true).await;
+    Ok(offer.map(|offer| Target::Run(Choice::Offered(Box::new(offer)))))
 }
 
 fn resume_unfinished(
@@ -139,14 +116,13 @@ fn resume_unfinished(
     is_interactive: bool,
     sink: &mut dyn EventSink,
 ) -> Result<Choice, CommandError> {
-    if runs.len() > 1 && !is_interactive {
-        return Err(several_unfinished(Env::process(), &runs).into());
-    }
-    let run = if runs.len() > 1 {
-        Some(prompt(runs, |run| kept_as_text(Env::process(), run))?)
-    } else {
-        runs.pop()
+    let env = Env::process();
+    let run = match runs.len() {
+        0 | 1 => runs.pop(),
+        _ if is_interactive => Some(prompt(runs, |run| kept_as_text(env, run))?),
+        _ => return Err(several_unfinished(env, &runs).into()),
     };
+
     let text = match run {
         Some(_) => {
             "no run was found here: resuming the unfinished one on this machine; `ffp2p join --new` starts \
@@ -158,7 +134,7 @@ fn resume_unfinished(
         }
     };
     note(sink, text);
-    Ok(run.map_or(Choice::Demonstration, Choice::on_disk))
+    Ok(run.map_or(Choice::Demonstration, |kept| Choice::on_disk(env, kept)))
 }
 
 /// For a plain `join`: an invitation or a run on the network, or else an unfinished run on disk.
@@ -167,24 +143,26 @@ async fn discover_or_resume(
     node: &NodeArgs,
     sink: &mut dyn EventSink,
 ) -> Result<Target, CommandError> {
-    let mut around = discover_runs(Env::process(), network).await?;
+    let env = Env::process();
+    let mut around = discover_runs(env, network).await?;
     // It may have been heard just now, and turn out to have no run.
     if around.awaits_a_peer() && around.locked.is_empty() {
-        around = discover_runs(Env::process(), network).await?;
+        around = discover_runs(env, network).await?;
     }
     while around.is_empty() {
         match unlock(network, &around.locked, "starts a run of your own")? {
-            Unlock::Typed => around = discover_runs(Env::process(), network).await?,
+            Unlock::Typed => around = discover_runs(env, network).await?,
             Unlock::Declined => return Ok(Target::Run(Choice::Flags)),
             Unlock::NotAsked => break,
         }
     }
+
     if let Some(invitation) = around.invitation(None)? {
         return Ok(Target::Invitation(invitation));
     }
     let is_interactive = !node.output.json && std::io::stdin().is_terminal();
-    match around.joinable(Env::process(), network, None) {
-        Ok(Some(found)) => return Ok(target(found)),
+    match around.joinable(env, network, None) {
+        Ok(Some(found)) => return Ok(found.into()),
         Ok(None) => {}
         Err(JoinError::Several(_)) if around.preparing.is_empty() => {
             return ask_user(around.runs, network, is_interactive).await.map(Target::Run);
@@ -198,8 +176,8 @@ async fn discover_or_resume(
         );
         return Err(CommandError::Usage(text));
     }
-    let kept =
-        if node.store.is_none() { resumable_runs(Env::process(), network) } else { Vec::new() };
+
+    let kept = if node.store.is_none() { resumable_runs(env, network) } else { Vec::new() };
     // Somebody means a run that cannot be joined now, and digits must not stand in for it.
     if kept.is_empty()
         && (around.has_visitors

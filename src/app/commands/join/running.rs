@@ -3,7 +3,6 @@
 use std::{
     io::{self, BufRead as _, Read as _, Write as _},
     ops::ControlFlow,
-    pin::Pin,
     thread,
 };
 
@@ -20,13 +19,12 @@ use crate::{
         own_program::GO,
     },
     env::Env,
+    job::session::Recall,
     node::{Control, Departure, Dismissal, Ending, Fits, Node, NodeError},
 };
 
-/// Completes when the node is to leave its run.
-pub(crate) type Recall = Pin<Box<dyn Future<Output = ()> + Send>>;
-
-pub(crate) async fn run_node(
+/// Returns where the node departs to, or `None` once it is done.
+pub(super) async fn run_node(
     mut node: Node,
     fits: Option<Fits>,
     called_away: impl Future<Output = Dismissal>,
@@ -48,16 +46,20 @@ pub(crate) async fn run_node(
             }
         });
     }
-    let reading = leave_on_eof.then(|| {
+
+    let reading = if leave_on_eof {
         let control = control.clone();
         let siblings = node.siblings();
         if std::env::var_os(HAS_SIBLINGS).is_some() {
             // Events have only the start of a key. If this fails, the others verify this node.
             let _ = writeln!(io::stderr(), "{SIBLING}{}", node.net().id().to_hex());
         }
-        thread::spawn(move || wait_for_eof(&control, &siblings))
-    });
+        Some(thread::spawn(move || wait_for_eof(&control, &siblings)))
+    } else {
+        None
+    };
     signals.watch(control);
+
     let ending = match node.run_or_leave(controls, fits, called_away).await? {
         ControlFlow::Break(ending) => ending,
         // Ctrl-C came while the node was leaving for another run.
@@ -70,9 +72,9 @@ pub(crate) async fn run_node(
             return Ok(Some(to));
         }
     };
+
     // The thread that reads standard input may still wait for it, and ends with the process.
-    let read = reading.filter(thread::JoinHandle::is_finished).map(thread::JoinHandle::join);
-    if read.is_some_and(|read| read.is_err()) {
+    if reading.is_some_and(|reading| reading.is_finished() && reading.join().is_err()) {
         return Err(NodeError::Panicked("thread that reads standard input").into());
     }
     match ending {

@@ -1,0 +1,105 @@
+//! What a session asks of its command: prompts, signals and output.
+
+use std::{fmt::Display, pin::Pin};
+
+use ffp2p_proto::Hash;
+
+use super::selected_run::{SelectedRun, Target};
+use crate::{
+    events::EventSink,
+    node::{Departure, Dismissal, Fits, JoinError, Network, Node, NodeError},
+    spec::Spec,
+    store::{Disk, StoreError},
+    text::megabytes,
+    train::config::RunConfig,
+};
+
+/// Completes when the node is to leave its run.
+pub(crate) type Recall = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+/// The user's side of a session.
+pub(crate) trait Frontend {
+    type Error: From<SessionError> + From<JoinError> + From<NodeError> + From<StoreError> + Display;
+
+    fn cause(error: &Self::Error) -> Cause;
+
+    /// A new sink. Each node consumes one.
+    fn sink(&self) -> Result<Box<dyn EventSink>, Self::Error>;
+
+    /// Adds the notes that accompany a node.
+    fn with_notes(&self, sink: Box<dyn EventSink>, node: NodeFacts<'_>) -> Box<dyn EventSink>;
+
+    /// Chooses the first run. If it is locked, this prompts for its secret and stores it in `visitor`.
+    async fn choose(
+        &self,
+        given: &RunConfig,
+        visitor: &mut Network,
+        sink: &mut dyn EventSink,
+    ) -> Result<Target, Self::Error>;
+
+    /// Gets the pretrained networks that the run's model file includes.
+    fn require_backbones(&self, spec: &Spec, visitor: &Network) -> Result<(), Self::Error>;
+
+    /// Refuses a store whose run had a secret or an allow list that `network` lacks. It may prompt for the secret.
+    fn enforce_guards(
+        &self,
+        network: &mut Network,
+        run: Hash,
+        disk: &Disk,
+    ) -> Result<(), Self::Error>;
+
+    /// Runs the node under the user's control, until it ends or departs for another run.
+    async fn run_node(
+        &self,
+        node: Node,
+        fits: Option<Fits>,
+        called_away: impl Future<Output = Dismissal>,
+        recall: Option<Recall>,
+    ) -> Result<Option<Departure>, Self::Error>;
+
+    /// Whether the user has stopped the latest node.
+    fn was_stopped(&self) -> bool;
+
+    /// Until the next node runs, a request to stop ends the process.
+    fn unwatch(&self);
+}
+
+/// What the notes of a starting node depend on.
+pub(crate) struct NodeFacts<'a> {
+    pub(crate) selected: &'a SelectedRun,
+    pub(crate) given: &'a RunConfig,
+    /// How the run differs from the last one on the same files.
+    pub(crate) earlier_run: Vec<String>,
+    pub(crate) threads: usize,
+    /// Whether the session has switched to a run with the same settings.
+    pub(crate) has_moved: bool,
+    pub(crate) is_locked: bool,
+    pub(crate) on_disk: bool,
+    pub(crate) exit_when_done: bool,
+    pub(crate) helps_all_day: bool,
+}
+
+/// The failures of the session itself.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SessionError {
+    #[error("the session has ended without a model")]
+    Interrupted,
+    #[error(
+        "the run needs about {} of disk space, and this helper may use {}; raise --helper-space",
+        megabytes(*needed),
+        megabytes(*space)
+    )]
+    NoSpace { needed: u64, space: u64 },
+}
+
+/// The kind of an error, by which a helper decides whether to go on to the next run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// The run is beyond this machine's means.
+    Declined,
+    Diverged,
+    Interrupted,
+    /// This machine's network, store or dashboard has failed.
+    Machine,
+    Other,
+}
