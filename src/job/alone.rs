@@ -38,9 +38,9 @@ pub(crate) struct LocalJob {
     env: Env,
     pub(crate) config: RunConfig,
     pub(crate) run: Run,
-    /// How it differs from the last run on the same files.
+    /// How the run differs from the last run on the same files.
     pub(crate) earlier_run: Vec<String>,
-    /// `None` unless it is kept and listed.
+    /// `None` unless the run is kept and listed.
     pub(crate) entry: Option<Entry>,
     options: TrainOptions,
     _listing: Option<SoloListing>,
@@ -81,14 +81,18 @@ impl Job {
     ) -> Result<LocalJob, JoinError> {
         env.check()?;
         let is_project = matches!(mode, Mode::Project(_));
-        if let Some(name) = self.config.run_name().filter(|_| !is_project) {
+        if !is_project && let Some(name) = self.config.run_name() {
             sink.on_run_name(&name);
         }
+
         let catalogue = Catalogue::of(env);
         let listing = self.store.is_none().then(|| catalogue.list_solo(sink.gauge(), stop));
         let PreparedJob { config, run, scope, ticket, .. } = self.prepare(env, mode, sink)?;
         let threads = self.thread_count(env);
-        listing.iter().for_each(|listing| listing.set_run(run.spec.run_id()));
+        if let Some(listing) = &listing {
+            listing.set_run(run.spec.run_id());
+        }
+
         let draft = entry_for(&config, &run, scope);
         let earlier_run = if is_project {
             Vec::new()
@@ -133,7 +137,7 @@ impl Job {
 }
 
 impl LocalJob {
-    /// The model, and the failure to keep it, if any.
+    /// Trains the run. Returns the model, and any failure to store it.
     pub(crate) fn train(
         self,
         stop: Arc<AtomicBool>,
@@ -143,12 +147,16 @@ impl LocalJob {
         let options = TrainOptions { stop, ..self.options };
         let trained =
             train_and_store(&self.env, &self.run, options, Which::Best, self.env.control(), sink);
+
         if is_in_memory && self.run.spec.late_fit_inputs().is_some() {
             // The fit's cached inputs hold every photo's features, and `runs rm` cannot find a run without a store.
             let scope = Scope::new(Some(NONE.as_ref()), None);
             let ended = Entry { percent: 100, ..Entry::new(&self.run.spec, Role::Asked, scope) };
-            HelpedRuns::of(&self.env).iter().for_each(|runs| runs.erase_inputs(&ended));
+            if let Some(runs) = HelpedRuns::of(&self.env) {
+                runs.erase_inputs(&ended);
+            }
         }
+
         let trained = trained?;
         if let Some(entry) = &self.entry {
             Catalogue::of(&self.env).amend(entry, |entry| entry.percent = 100);

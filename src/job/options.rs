@@ -13,7 +13,7 @@ use crate::{
     node::{JoinError, Network, joining::lan::AUDIT_PERCENT},
     spec::{Features, SpecBuilder},
     store::kept::opening::NONE,
-    system::{control::JobControl, pool::Pool},
+    system::control::JobControl,
     text::shown_path,
     train::config::RunConfig,
 };
@@ -47,11 +47,11 @@ pub struct Job {
     pub(crate) out: Option<PathBuf>,
     pub(crate) shares_photos: bool,
     pub(crate) shares_texts: bool,
-    /// Of the features that helpers compute.
+    /// The share of the helpers' features that this machine checks.
     pub(crate) audit_percent: u64,
     /// For a node of `up`, the run that `up` has chosen.
     pub(crate) chosen: Option<String>,
-    /// Decides whether the file of this description is downloaded.
+    /// Given a description of a missing file, decides whether it is downloaded.
     pub(crate) may_download: Option<fn(&str) -> bool>,
     /// Where a job without a node asks peers for a pretrained network.
     pub(crate) usual_network: fn() -> Option<Network>,
@@ -114,7 +114,7 @@ impl Job {
         Self { shares_photos: true, ..self }
     }
 
-    /// The same for a table. They receive its texts.
+    /// Lets other machines compute a table's features after [`Job::start`]. They receive its texts.
     pub fn share_texts(self) -> Self {
         Self { shares_texts: true, ..self }
     }
@@ -158,13 +158,7 @@ impl Job {
 
     /// The environment of one start by a program.
     pub(super) fn env(&self) -> Result<Env, JoinError> {
-        let create = |folder: &Path| {
-            create_private_folder(folder).and_then(|()| absolute(folder)).map_err(|error| {
-                let name = shown_path(folder);
-                JoinError::Input(format!("the cache {name}: {error}; name another folder"))
-            })
-        };
-        let cache = self.cache.as_deref().map(create).transpose()?;
+        let cache = self.cache.as_deref().map(create_cache).transpose()?;
         Ok(Env::for_job(self.threads, cache.as_deref(), &self.control))
     }
 
@@ -181,4 +175,12 @@ impl Job {
             Some(false) | None => self.shares_photos,
         }
     }
+}
+
+/// Returns the folder's absolute path.
+fn create_cache(folder: &Path) -> Result<PathBuf, JoinError> {
+    create_private_folder(folder).and_then(|()| absolute(folder)).map_err(|error| {
+        let name = shown_path(folder);
+        JoinError::Input(format!("the cache {name}: {error}; name another folder"))
+    })
 }

@@ -72,8 +72,9 @@ impl Job {
                 return Err(Cancelled.into());
             }
         }
-        if let Some(text) =
-            exposure_note(&run.spec, &lan.network).filter(|_| !self.shares_features(env))
+
+        if let Some(text) = exposure_note(&run.spec, &lan.network)
+            && !self.shares_features(env)
         {
             note(&mut sink, text);
         }

@@ -100,7 +100,7 @@ impl Lan {
     /// Meets only machines with this secret. With `None`, anybody on the network can join and gets the data.
     ///
     /// # Errors
-    /// If it is too short or too long.
+    /// If the secret is too short or too long.
     pub fn secret(mut self, secret: Option<&str>) -> Result<Self, JoinError> {
         let secret = secret.map(Secret::derive).transpose();
         self.network.secret = secret.map_err(|error| JoinError::Input(error.to_string()))?;
@@ -130,9 +130,10 @@ impl Lan {
     /// # Errors
     /// If the network cannot be started.
     pub async fn runs(&self) -> Result<Vec<FoundRun>, JoinError> {
+        let env = Env::process();
         let visitor = as_visitor(self.network.clone());
-        let mut runs = discover_runs(Env::process(), &visitor).await?.runs;
-        add_details(Env::process(), &mut runs, &visitor).await;
+        let mut runs = discover_runs(env, &visitor).await?.runs;
+        add_details(env, &mut runs, &visitor).await;
         Ok(runs)
     }
 
@@ -197,15 +198,16 @@ impl Lan {
                 "there is a run, but no invitation; its host presses Invite others".into(),
             ));
         };
+
         let network = self.network.clone();
         let mut member =
             Member::connect(env, invitation, network, Some(folder), self.may_download).await?;
         let invited = member.next_training(&mut sink).await;
         member.leave().await;
-        let ended = || {
-            JoinError::NoRun("the invitation has ended before a training; ask for a new one".into())
+        let Some(Invited { run, name, network, .. }) = invited? else {
+            let text = "the invitation has ended before a training; ask for a new one";
+            return Err(JoinError::NoRun(text.into()));
         };
-        let Invited { run, name, network, .. } = invited?.ok_or_else(ended)?;
         self.node(env, run, Some(name), None, network, sink).await
     }
 
@@ -214,20 +216,19 @@ impl Lan {
     /// # Errors
     /// If there is no run or more than one, or it is locked.
     pub async fn export(&self, sink: impl EventSink) -> Result<Model, JoinError> {
-        self.fetch(Env::process(), IfUnfinished::Wait, sink).await
+        self.fetch(IfUnfinished::Wait, sink).await
     }
 
-    /// As [`Lan::export`], but takes the model of an unfinished run as it is.
+    /// Fetches the run's model from any peer at once, even if the run is unfinished.
     ///
     /// # Errors
-    /// As [`Lan::export`], and if the run has no checkpoints yet.
+    /// If there is no run or more than one, it is locked, or it has no checkpoints yet.
     pub async fn export_now(&self, sink: impl EventSink) -> Result<Model, JoinError> {
-        self.fetch(Env::process(), IfUnfinished::TakeLatest, sink).await
+        self.fetch(IfUnfinished::TakeLatest, sink).await
     }
 
     async fn fetch(
         &self,
-        env: &Env,
         if_unfinished: IfUnfinished,
         mut sink: impl EventSink,
     ) -> Result<Model, JoinError> {
@@ -239,9 +240,10 @@ impl Lan {
             awaits_start: true,
             check: &|_| Ok(()),
         };
-        export(env, &as_visitor(self.network.clone()), query, &mut sink).await
+        export(Env::process(), &as_visitor(self.network.clone()), query, &mut sink).await
     }
 
+    /// Opens the run's store, records the run, and starts its node. `own` is `None` for a run that is joined.
     pub(crate) async fn node(
         &self,
         env: &Env,
@@ -280,22 +282,12 @@ impl Lan {
         catalogue.load_requests(&entry, env.requests());
         // A request without the run's allow list would lift it for all helpers.
         if let Some(disk) = &disk {
-            Guard::enforce(
-                disk,
-                network.secret.is_some(),
-                is_restricted(env, &network, network_id),
-                false,
-            )
-            .map_err(NodeError::from)?;
+            let has_allow_list = is_restricted(env, &network, network_id);
+            Guard::enforce(disk, network.secret.is_some(), has_allow_list, false)
+                .map_err(NodeError::from)?;
         }
-        record_run(
-            env,
-            &catalogue,
-            entry,
-            own.and_then(|own| own.ticket),
-            &network,
-            given.is_some(),
-        );
+        let ticket = own.and_then(|own| own.ticket);
+        record_run(env, &catalogue, entry, ticket, &network, given.is_some());
         if given.is_some() {
             // The task ends with the job's runtime.
             let env = env.clone();
