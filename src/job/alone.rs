@@ -14,11 +14,11 @@ use crate::{
     node::JoinError,
     spec::Run,
     store::{
-        Durability, StoreUser,
+        Durability, StoreError, StoreUser,
         kept::{
             catalogue::{Catalogue, Entry, Role, Scope, SoloListing},
             helped::HelpedRuns,
-            opening::{NONE, OpenStore, open_store},
+            opening::{NONE, OpenStore},
         },
     },
     train::{
@@ -27,7 +27,7 @@ use crate::{
         config::{
             RunConfig,
             repeated::{entry_for, notes_on_earlier_run},
-            run_inputs::record_start,
+            start::{Start, When},
         },
         train_and_store,
     },
@@ -38,9 +38,9 @@ pub(crate) struct LocalJob {
     env: Env,
     pub(crate) config: RunConfig,
     pub(crate) run: Run,
-    /// How it differs from the last run on the same files.
+    /// How the run differs from the last run on the same files.
     pub(crate) earlier_run: Vec<String>,
-    /// `None` unless it is kept and listed.
+    /// `None` unless the run is kept and listed.
     pub(crate) entry: Option<Entry>,
     options: TrainOptions,
     _listing: Option<SoloListing>,
@@ -81,25 +81,45 @@ impl Job {
     ) -> Result<LocalJob, JoinError> {
         env.check()?;
         let is_project = matches!(mode, Mode::Project(_));
-        if let Some(name) = self.config.run_name().filter(|_| !is_project) {
+        if !is_project && let Some(name) = self.config.run_name() {
             sink.on_run_name(&name);
         }
+
         let catalogue = Catalogue::of(env);
         let listing = self.store.is_none().then(|| catalogue.list_solo(sink.gauge(), stop));
         let PreparedJob { config, run, scope, ticket, .. } = self.prepare(env, mode, sink)?;
         let threads = self.thread_count(env);
-        listing.iter().for_each(|listing| listing.set_run(run.spec.run_id()));
-        let entry = entry_for(&config, &run, scope);
+        if let Some(listing) = &listing {
+            listing.set_run(run.spec.run_id());
+        }
+
+        let draft = entry_for(&config, &run, scope);
         let earlier_run = if is_project {
             Vec::new()
         } else {
             report_duration(env, sink, &run, threads);
-            notes_on_earlier_run(&catalogue, &entry)
+            notes_on_earlier_run(&catalogue, &draft)
         };
-        let OpenStore { disk, durability } =
-            open_store(env, self.store.as_deref(), &run.spec, StoreUser::Train, sink)?;
-        let entry = (disk.is_some() && !is_project).then(|| catalogue.record(entry, ticket));
-        record_start(env, disk.as_ref(), &config, &run);
+
+        let start = Start {
+            spec: &run.spec,
+            run: Some(&run),
+            config: &config,
+            store: self.store.as_deref(),
+            user: StoreUser::Train,
+            records_samples: When::Always,
+            records_flags: true,
+            records_data_path: When::Never,
+            caches_start_model: When::Never,
+        };
+        let mut entry = None;
+        let OpenStore { disk, durability } = start.open::<StoreError>(env, sink, |disk| {
+            if disk.is_some() && !is_project {
+                entry = Some(catalogue.record(draft, ticket));
+            }
+            Ok(())
+        })?;
+
         // The user has not named a project's store.
         let durability = if is_project { Durability::BestEffort } else { durability };
         let options =
@@ -117,7 +137,7 @@ impl Job {
 }
 
 impl LocalJob {
-    /// The model, and the failure to keep it, if any.
+    /// Trains the run. Returns the model, and any failure to store it.
     pub(crate) fn train(
         self,
         stop: Arc<AtomicBool>,
@@ -127,12 +147,16 @@ impl LocalJob {
         let options = TrainOptions { stop, ..self.options };
         let trained =
             train_and_store(&self.env, &self.run, options, Which::Best, self.env.control(), sink);
+
         if is_in_memory && self.run.spec.late_fit_inputs().is_some() {
             // The fit's cached inputs hold every photo's features, and `runs rm` cannot find a run without a store.
             let scope = Scope::new(Some(NONE.as_ref()), None);
             let ended = Entry { percent: 100, ..Entry::new(&self.run.spec, Role::Asked, scope) };
-            HelpedRuns::of(&self.env).iter().for_each(|runs| runs.erase_inputs(&ended));
+            if let Some(runs) = HelpedRuns::of(&self.env) {
+                runs.erase_inputs(&ended);
+            }
         }
+
         let trained = trained?;
         if let Some(entry) = &self.entry {
             Catalogue::of(&self.env).amend(entry, |entry| entry.percent = 100);

@@ -9,6 +9,8 @@ mod networks;
 mod options;
 mod preparation;
 mod run;
+#[cfg(feature = "cli")]
+pub(crate) mod session;
 mod shared;
 
 pub(crate) use checks::check_out;

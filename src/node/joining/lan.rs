@@ -29,17 +29,17 @@ use crate::{
     },
     spec::Run,
     store::{
-        Guard, StoreUser,
+        Guard, StoreError, StoreUser,
         kept::{
             catalogue::{Catalogue, Entry, Role, Scope, Ticket},
-            opening::{OpenStore, open_store},
+            opening::OpenStore,
         },
     },
     system::{control::JobControl, entropy::private_seed, naming::host_name},
     train::config::{
         RunConfig,
         repeated::entry_for,
-        run_inputs::{cache_start_model, record_data_path, record_start},
+        start::{Start, When},
     },
 };
 
@@ -100,7 +100,7 @@ impl Lan {
     /// Meets only machines with this secret. With `None`, anybody on the network can join and gets the data.
     ///
     /// # Errors
-    /// If it is too short or too long.
+    /// If the secret is too short or too long.
     pub fn secret(mut self, secret: Option<&str>) -> Result<Self, JoinError> {
         let secret = secret.map(Secret::derive).transpose();
         self.network.secret = secret.map_err(|error| JoinError::Input(error.to_string()))?;
@@ -130,9 +130,10 @@ impl Lan {
     /// # Errors
     /// If the network cannot be started.
     pub async fn runs(&self) -> Result<Vec<FoundRun>, JoinError> {
+        let env = Env::process();
         let visitor = as_visitor(self.network.clone());
-        let mut runs = discover_runs(Env::process(), &visitor).await?.runs;
-        add_details(Env::process(), &mut runs, &visitor).await;
+        let mut runs = discover_runs(env, &visitor).await?.runs;
+        add_details(env, &mut runs, &visitor).await;
         Ok(runs)
     }
 
@@ -204,15 +205,16 @@ impl Lan {
                 "there is a run, but no invitation; its host presses Invite others".into(),
             ));
         };
+
         let network = self.network.clone();
         let mut member =
             Member::connect(env, invitation, network, Some(folder), self.may_download).await?;
         let invited = member.next_training(&mut sink).await;
         member.leave().await;
-        let ended = || {
-            JoinError::NoRun("the invitation has ended before a training; ask for a new one".into())
+        let Some(Invited { run, name, network, .. }) = invited? else {
+            let text = "the invitation has ended before a training; ask for a new one";
+            return Err(JoinError::NoRun(text.into()));
         };
-        let Invited { run, name, network, .. } = invited?.ok_or_else(ended)?;
         self.node(env, run, Some(name), None, network, sink).await
     }
 
@@ -221,20 +223,19 @@ impl Lan {
     /// # Errors
     /// If there is no run or more than one, or it is locked.
     pub async fn export(&self, sink: impl EventSink) -> Result<Model, JoinError> {
-        self.fetch(Env::process(), IfUnfinished::Wait, sink).await
+        self.fetch(IfUnfinished::Wait, sink).await
     }
 
-    /// As [`Lan::export`], but takes the model of an unfinished run as it is.
+    /// Fetches the run's model from any peer at once, even if the run is unfinished.
     ///
     /// # Errors
-    /// As [`Lan::export`], and if the run has no checkpoints yet.
+    /// If there is no run or more than one, it is locked, or it has no checkpoints yet.
     pub async fn export_now(&self, sink: impl EventSink) -> Result<Model, JoinError> {
-        self.fetch(Env::process(), IfUnfinished::TakeLatest, sink).await
+        self.fetch(IfUnfinished::TakeLatest, sink).await
     }
 
     async fn fetch(
         &self,
-        env: &Env,
         if_unfinished: IfUnfinished,
         mut sink: impl EventSink,
     ) -> Result<Model, JoinError> {
@@ -246,9 +247,10 @@ impl Lan {
             awaits_start: true,
             check: &|_| Ok(()),
         };
-        export(env, &as_visitor(self.network.clone()), query, &mut sink).await
+        export(Env::process(), &as_visitor(self.network.clone()), query, &mut sink).await
     }
 
+    /// Opens the run's store, records the run, and starts its node. `own` is `None` for a run that is joined.
     pub(crate) async fn node(
         &self,
         env: &Env,
@@ -260,15 +262,21 @@ impl Lan {
     ) -> Result<Node, JoinError> {
         let given = own.as_ref().map(|own| own.config);
         let store = own.as_ref().and_then(|own| own.store);
+        let no_flags = RunConfig::default();
+        let start = Start {
+            spec: &run.spec,
+            run: Some(&run),
+            config: given.unwrap_or(&no_flags),
+            store,
+            user: StoreUser::Node,
+            records_samples: if given.is_some() { When::OnDisk } else { When::Never },
+            records_flags: true,
+            records_data_path: When::InDefaultStore,
+            caches_start_model: When::Always,
+        };
         let OpenStore { disk, durability } =
-            open_store(env, store, &run.spec, StoreUser::Node, &mut sink)?;
-        if let Some(given) = given.filter(|_| disk.is_some()) {
-            record_start(env, disk.as_ref(), given, &run);
-            if store.is_none() {
-                record_data_path(env, &run.spec, given.data.as_deref());
-            }
-        }
-        cache_start_model(env, &run);
+            start.open::<StoreError>(env, &mut sink, |_| Ok(()))?;
+
         let network_id = run_info(&run.spec, &network, None, None).id;
         let scope = Scope::new(store, Some(&network));
         let entry = match given {
@@ -281,22 +289,12 @@ impl Lan {
         catalogue.load_requests(&entry, env.requests());
         // A request without the run's allow list would lift it for all helpers.
         if let Some(disk) = &disk {
-            Guard::enforce(
-                disk,
-                network.secret.is_some(),
-                is_restricted(env, &network, network_id),
-                false,
-            )
-            .map_err(NodeError::from)?;
+            let has_allow_list = is_restricted(env, &network, network_id);
+            Guard::enforce(disk, network.secret.is_some(), has_allow_list, false)
+                .map_err(NodeError::from)?;
         }
-        record_run(
-            env,
-            &catalogue,
-            entry,
-            own.and_then(|own| own.ticket),
-            &network,
-            given.is_some(),
-        );
+        let ticket = own.and_then(|own| own.ticket);
+        record_run(env, &catalogue, entry, ticket, &network, given.is_some());
         if given.is_some() {
             // The task ends with the job's runtime.
             let env = env.clone();
