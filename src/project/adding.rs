@@ -40,6 +40,9 @@ const BATCH: usize = 8;
 const LIST_APART: &str = "add a table alone; if it lists the labels of photos, put it into one folder or zip \
                           with them, and add that";
 
+const REPLACED: &str =
+    "they replace the earlier texts or table; to keep both, undo this and add all in one folder";
+
 /// The result of adding files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
@@ -71,20 +74,19 @@ struct Incoming<'a> {
     classes: BTreeMap<FileHash, String>,
     /// The files that came for several classes.
     in_two_classes: BTreeSet<FileHash>,
-    /// The first of them in words.
+    /// The first file that came for two classes, in words.
     first_conflict: String,
     /// The number of unusable images.
     unusable: usize,
-    /// The flaw of the first.
+    /// The flaw of the first unusable image.
     first_flaw: String,
     failure: Option<ProjectError>,
 }
 
 pub(crate) fn is_table(path: &Path) -> bool {
-    let is_known = |extension: &OsStr| {
-        ["csv", "tsv"].iter().any(|known| extension.eq_ignore_ascii_case(known))
-    };
-    path.extension().is_some_and(is_known)
+    path.extension().is_some_and(|ending| {
+        ending.eq_ignore_ascii_case("csv") || ending.eq_ignore_ascii_case("tsv")
+    })
 }
 
 impl Project {
@@ -105,17 +107,23 @@ impl Project {
             && holds_documents(folder)
         {
             let (table, mut remarks) = documents_as_csv(folder)?;
-            remarks.extend(self.has_table().then(|| "they replace the earlier texts or table; to keep both, undo this and add all in one folder".to_owned()));
+            if self.has_table() {
+                remarks.push(REPLACED.to_owned());
+            }
             let file = tempfile::NamedTempFile::new_in(self.path()).map_err(failed(self.path()))?;
             fs::write(&file, table).map_err(failed(self.path()))?;
             return self.set_table(file.path()).map(|()| Added { photos: 0, remarks });
         }
+
         if self.has_table() {
             return refused("this project has a table; make a new project for photos");
         }
-        if let Some(list) = sources.iter().find(|source| class.is_none() && is_table(source)) {
+        if class.is_none()
+            && let Some(list) = sources.iter().find(|source| is_table(source))
+        {
             return refused(format!("{}: {LIST_APART}", shown_path(list)));
         }
+
         let mut incoming = Incoming::new(Env::process(), self)?;
         let mut remarks = Vec::new();
         for source in sources {
@@ -148,7 +156,7 @@ impl Project {
         incoming.commit(remarks, class.is_none())
     }
 
-    /// Makes those of the classes that are missing, and returns the folder of each. Where folders named them, the
+    /// Makes the missing classes, and returns the folder of each. Where folders named them, the
     /// empty classes of a new project go.
     fn make_classes<'a>(
         &self,
@@ -157,18 +165,11 @@ impl Project {
     ) -> Result<BTreeMap<&'a String, String>, ProjectError> {
         let names = names.collect::<BTreeSet<_>>();
         let old = self.marks();
-        let is_empty = |class: &Mark| {
-            let entries =
-                SPLITS.iter().flat_map(|split| fs::read_dir(self.class_path(split, &class.folder)));
-            entries
-                .flatten()
-                .flatten()
-                .all(|entry| entry.file_name().as_encoded_bytes().starts_with(b"."))
-        };
-        let is_new = by_folders && old.iter().all(is_empty);
-        let is_named = |class: &Mark| names.iter().any(|name| find(&old, name) == Some(class));
-        let (mut marks, unused): (Vec<_>, Vec<_>) =
-            old.iter().cloned().partition(|class| !is_new || is_named(class));
+        let is_new = by_folders && old.iter().all(|class| self.is_empty_class(class));
+        let (mut marks, unused): (Vec<_>, Vec<_>) = old
+            .iter()
+            .cloned()
+            .partition(|class| !is_new || names.iter().any(|name| find(&old, name) == Some(class)));
         let kept = marks.len();
         let mut folders = BTreeMap::new();
         let count = kept + names.iter().filter(|name| find(&marks, name).is_none()).count();
@@ -178,23 +179,36 @@ impl Project {
                 thousands(count as u64)
             ));
         }
+
         for name in names {
             if find(&marks, name).is_none() {
                 marks.push(Mark::new(name, &marks)?);
             }
             folders.extend(find(&marks, name).map(|mark| (name, mark.folder.clone())));
         }
+
         self.before_change();
-        for folder in unused
-            .iter()
-            .flat_map(|class| SPLITS.map(|split| self.class_path(split, &class.folder)))
-        {
-            if folder.exists() {
-                fs::remove_dir_all(&folder).map_err(failed(&folder))?;
+        for class in &unused {
+            for split in SPLITS {
+                let folder = self.class_path(split, &class.folder);
+                if folder.exists() {
+                    fs::remove_dir_all(&folder).map_err(failed(&folder))?;
+                }
             }
         }
-        marks[kept..].iter().try_for_each(|mark| self.write_mark(&mark.folder, mark))?;
+        for mark in &marks[kept..] {
+            self.write_mark(&mark.folder, mark)?;
+        }
         Ok(folders)
+    }
+
+    fn is_empty_class(&self, class: &Mark) -> bool {
+        let folders =
+            SPLITS.iter().flat_map(|split| fs::read_dir(self.class_path(split, &class.folder)));
+        folders
+            .flatten()
+            .flatten()
+            .all(|entry| entry.file_name().as_encoded_bytes().starts_with(b"."))
     }
 }
 
@@ -283,20 +297,21 @@ impl<'a> Incoming<'a> {
     ) -> Result<(), ProjectError> {
         let hash = blake3::hash(file);
         self.note_class(*hash.as_bytes(), &to);
+
         let (stem, ending) = to.name.rsplit_once('.').unwrap_or((&to.name, "jpg"));
         // Cameras reuse names, so a second candidate comes from the content.
         let candidates =
             [format!("{stem}.{ending}"), format!("{stem}-{}.{ending}", &hash.to_hex()[..12])];
-        let is_same = |name: &String| {
-            self.names
-                .get(&folded(name))
-                .is_some_and(|path| fs::read(path).is_ok_and(|content| content == file))
-        };
+        let is_here = candidates
+            .iter()
+            .filter_map(|name| self.names.get(&folded(name)))
+            .any(|path| fs::read(path).is_ok_and(|content| content == file));
         let free = candidates.iter().find(|name| !self.names.contains_key(&folded(name)));
-        let Some(name) = free.filter(|_| !candidates.iter().any(is_same)) else {
+        let (Some(name), false) = (free, is_here) else {
             self.duplicates += 1;
             return Ok(());
         };
+
         to.name = name.clone();
         // A number keeps the path short, however long the names are.
         let number = self.accepted.len().to_string();
@@ -313,7 +328,10 @@ impl<'a> Incoming<'a> {
     /// Moves the photos into the project.
     fn commit(mut self, mut remarks: Vec<String>, by_folders: bool) -> Result<Added, ProjectError> {
         self.flush();
-        self.failure.map_or(Ok(()), Err)?;
+        if let Some(error) = self.failure {
+            return Err(error);
+        }
+
         if self.unusable > 0 {
             remarks.push(format!(
                 "{} left out: {}",
@@ -332,6 +350,7 @@ impl<'a> Incoming<'a> {
             remarks.insert(0, "no photo was added".to_owned());
             return refused(remarks.join("; "));
         }
+
         let project = self.project;
         let before = project.marks();
         let mut moved = Vec::new();
@@ -371,15 +390,17 @@ impl Project {
 
     /// Undoes a part of an upload, as far as the disk allows. `before` are the classes that there were.
     fn take_back(&self, moved: &[PathBuf], before: &[Mark]) {
-        moved.iter().for_each(|file| drop(fs::remove_file(file)));
+        for file in moved {
+            drop(fs::remove_file(file));
+        }
+
         let now = self.marks();
-        for new in now
-            .iter()
-            .filter(|class| !before.contains(class) && self.files(&class.folder).is_empty())
-        {
-            SPLITS
-                .iter()
-                .for_each(|split| drop(fs::remove_dir_all(self.class_path(split, &new.folder))));
+        for class in &now {
+            if !before.contains(class) && self.files(&class.folder).is_empty() {
+                for split in SPLITS {
+                    drop(fs::remove_dir_all(self.class_path(split, &class.folder)));
+                }
+            }
         }
         for lost in before.iter().filter(|class| !now.contains(class)) {
             drop(self.write_mark(&lost.folder, lost));

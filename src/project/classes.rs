@@ -17,7 +17,7 @@ use crate::text::{folded, position};
 pub(super) const SPLITS: [&str; 2] = ["train", "test"];
 /// Contributors send their labels as bytes.
 pub(super) const MAX_CLASSES: usize = crate::data::BYTE_CLASSES;
-/// The hidden file.
+/// The hidden file in a class's folder that holds its [`Mark`].
 pub(super) const MARK: &str = ".class.json";
 
 /// A class with its photos.
@@ -53,15 +53,14 @@ impl Mark {
         Self { made, id, name: String::new(), folder: String::new() }.renamed(name, others)
     }
 
-    /// The same class under a name that none of `others` has, even on a file system that ignores case.
+    /// This class under a name that none of `others` has, even on a file system that ignores case.
     pub(super) fn renamed(&self, name: &str, others: &[Self]) -> Result<Self, ProjectError> {
         let name = class_name(name)?;
         let folder = class_folder(&name);
-        let clashes = |other: &Self| {
-            folded(&other.name) == folded(&name) || folded(&other.folder) == folded(&folder)
-        };
-        if others.iter().any(|other| other.id != self.id && clashes(other)) {
-            return Err(ProjectError::Taken(name));
+        for other in others.iter().filter(|other| other.id != self.id) {
+            if folded(&other.name) == folded(&name) || folded(&other.folder) == folded(&folder) {
+                return Err(ProjectError::Taken(name));
+            }
         }
         Ok(Self { name, folder, ..self.clone() })
     }
@@ -108,7 +107,7 @@ impl Project {
         found.ok_or_else(|| ProjectError::Unknown { kind: "class", name: class.to_owned() })
     }
 
-    /// Writes the hidden file into `folder`, which is created if necessary.
+    /// Writes a class's mark into `folder`, which is created if necessary.
     pub(super) fn write_mark(&self, folder: &str, mark: &Mark) -> Result<(), ProjectError> {
         let folder = self.class_path(SPLITS[0], folder);
         let bytes = serde_json::json!(mark);
@@ -127,10 +126,12 @@ impl Project {
         classes
     }
 
-    /// The same without listing their photos, which is quick.
+    /// Its classes without their photos, which are slow to list.
     pub(crate) fn classes_without_photos(&self) -> Vec<Class> {
-        let class = |Mark { id, name, folder, .. }| Class { photos: Vec::new(), name, id, folder };
-        self.marks().into_iter().map(class).collect()
+        self.marks()
+            .into_iter()
+            .map(|Mark { id, name, folder, .. }| Class { photos: Vec::new(), name, id, folder })
+            .collect()
     }
 
     /// The present name of the class with this [`Class::id`].
@@ -138,9 +139,10 @@ impl Project {
     /// # Errors
     /// If it was deleted.
     pub fn class_with_id(&self, id: &str) -> Result<String, ProjectError> {
-        let found = self.marks().into_iter().find(|mark| mark.id == id);
-        found
-            .map_or_else(|| refused("that class was deleted; choose another"), |mark| Ok(mark.name))
+        match self.marks().into_iter().find(|mark| mark.id == id) {
+            Some(mark) => Ok(mark.name),
+            None => refused("that class was deleted; choose another"),
+        }
     }
 
     /// Adds an empty class, and returns its name.
@@ -160,7 +162,7 @@ impl Project {
         Ok(mark.name)
     }
 
-    /// Gives a class another name, also in the model, and returns that.
+    /// Gives a class another name, also in the model, and returns the new name.
     ///
     /// # Errors
     /// If there is no such class, or the name is empty or taken.

@@ -1,6 +1,10 @@
 //! How long the training of a project will take on this machine.
 
-use std::{fs, path::PathBuf, time::Instant};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::{Instant, SystemTime},
+};
 
 use super::{
     error::{ProjectError, failed, refused},
@@ -45,27 +49,29 @@ impl Project {
         self.estimate_with(self.text_encoding().map(|(_, seconds)| seconds))
     }
 
-    /// The same for a caller that has the seconds of [`Project::text_encoding`], which reads the whole table.
+    /// The seconds of a training, given those of [`Project::text_encoding`], which reads the whole table.
     pub(crate) fn estimate_with(&self, text_seconds: Option<f64>) -> Result<f64, ProjectError> {
+        let env = Env::process();
         self.settings()?;
-        let threads = Env::process().threads();
+        let threads = env.threads();
         let given = self.given(false);
-        let start =
-            self.model().ok().filter(|_| given.init.is_some() || given.settings.tune.is_some());
-        if let Some(tuned) = start.filter(|model| model.spec.form.is_fine_tuning()) {
+        if (given.init.is_some() || given.settings.tune.is_some())
+            && let Ok(tuned) = self.model()
+            && tuned.spec.form.is_fine_tuning()
+        {
             let photos = self.photo_count();
             let weights = tuned
                 .spec
                 .frozen_weights()
                 .cloned()
-                .unwrap_or_else(|| resnet_weights(Env::process(), Fallback::Allowed));
+                .unwrap_or_else(|| resnet_weights(env, Fallback::Allowed));
             let timed = weights.clone().with_side(tuned.spec.form.height);
-            if let Some(seconds) =
-                tuning_seconds(Env::process(), &weights, &timed, photos, self.photo_side()?)
+            if let Some(seconds) = tuning_seconds(env, &weights, &timed, photos, self.photo_side()?)
             {
                 return Ok(OVERHEAD + seconds / threads as f64);
             }
         }
+
         if !self.has_table()
             && let Some(seconds) = self.seconds_for_features()?
         {
@@ -74,6 +80,7 @@ impl Project {
         if let Some(seconds) = text_seconds {
             return Ok(OVERHEAD + seconds / threads as f64);
         }
+
         // Rows and small pictures are read in a moment, so their run itself is timed.
         let run = match RunConfig::check(&self.given(false)) {
             Err(SpecArgsError::Features(FeaturesError::Missing { .. })) => {
@@ -82,13 +89,16 @@ impl Project {
             run => run?,
         };
         let pool = Pool::new(threads);
-        let seconds = pool.inside(|| bench::whole_run(Env::process(), &run, threads, &pool));
+        let seconds = pool.inside(|| bench::whole_run(env, &run, threads, &pool));
         Ok(OVERHEAD + seconds.map_err(TrainError::from)?)
     }
 
     /// If its table has free text, the encoder and its seconds on one core.
     pub(crate) fn text_encoding(&self) -> Option<(BackboneId, f64)> {
-        let table = self.has_table().then(|| self.read_table())?.ok()?;
+        if !self.has_table() {
+            return None;
+        }
+        let table = self.read_table().ok()?;
         let encoder = default_text_encoder(table.texts()?, &Spec::builder());
         let seconds = encoding_seconds(table.texts()?, &encoder);
         Some((encoder, seconds))
@@ -96,10 +106,14 @@ impl Project {
 
     /// Whether training needs the pretrained network, as far as the size of the photos tells.
     pub(crate) fn needs_backbone(&self) -> bool {
-        let is_large = || self.photo_side().is_ok_and(|side| side >= MIN_PHOTO_SIDE);
-        !self.has_table()
-            && (self.inputs().map_or_else(is_large, |inputs| inputs == Inputs::Features)
-                || Pooled::find(&self.source()).is_some())
+        if self.has_table() {
+            return false;
+        }
+        let uses_features = match self.inputs() {
+            Some(inputs) => inputs == Inputs::Features,
+            None => self.photo_side().is_ok_and(|side| side >= MIN_PHOTO_SIDE),
+        };
+        uses_features || Pooled::find(&self.source()).is_some()
     }
 
     /// The weights behind its contributed features, or else behind its model. A project keeps them until the user chooses others.
@@ -111,24 +125,27 @@ impl Project {
         }
     }
 
-    /// Those, or else the chosen ones.
+    /// The weights for the next training: the project's own, or else the chosen ones.
     pub(crate) fn next_weights(&self, fallback: Fallback) -> BackboneId {
-        let is_usable = |weights: &BackboneId| {
-            fallback == Fallback::Refused || missing_networks(Env::process(), weights).is_empty()
-        };
-        let accurate =
-            || (self.network() == Some(NetworkChoice::Accurate)).then(siglip).filter(is_usable);
-        self.own_weights()
-            .or_else(accurate)
-            .unwrap_or_else(|| default_weights(Env::process(), fallback))
+        if let Some(own) = self.own_weights() {
+            return own;
+        }
+
+        let env = Env::process();
+        if self.network() == Some(NetworkChoice::Accurate)
+            && (fallback == Fallback::Refused || missing_networks(env, &siglip()).is_empty())
+        {
+            return siglip();
+        }
+        default_weights(env, fallback)
     }
 
-    /// The same without a download, if possible.
+    /// The weights for the next training, without a download if possible.
     pub(crate) fn weights(&self) -> BackboneId {
         self.next_weights(Fallback::Allowed)
     }
 
-    /// About as many as it trains on.
+    /// Roughly the number of photos that it trains on.
     pub(crate) fn photo_count(&self) -> u32 {
         (self.classes().iter().map(|class| class.photos.len()).sum::<usize>() * 9 / 10) as u32
     }
@@ -143,12 +160,12 @@ impl Project {
         Ok(self.side_of_photos()?.unwrap_or(PHOTO_SIDE))
     }
 
-    /// The same; `None` if no photo is here.
+    /// The shorter side of a few photos; `None` if no photo is here.
     pub(super) fn side_of_photos(&self) -> Result<Option<usize>, ProjectError> {
         Ok(some_of(&self.files_here())?.iter().filter_map(|file| shorter_side(file)).max())
     }
 
-    /// Without the photos that stayed on other machines.
+    /// The files of its photos, except those that stayed on other machines.
     fn files_here(&self) -> Vec<PathBuf> {
         let files = self.marks().into_iter().flat_map(|class| self.files(&class.folder));
         files.filter(|(name, _)| !is_features(name)).map(|(_, file)| file).collect()
@@ -179,12 +196,14 @@ impl Project {
             None if !self.needs_backbone() => return Ok(None),
             None => sized(&self.next_weights(Fallback::Refused), side, self.photo_count()),
         };
+
         let began = Instant::now();
         let pixels: Vec<_> = timed
             .iter()
             .filter_map(|file| photo(file, Tones::default(), id.frame()).ok())
             .collect();
         let reading = began.elapsed().as_secs_f64() / timed.len().max(1) as f64;
+
         let backbone = Backbone::cached(&id).ok();
         let usual = USUAL_FEATURES * if id.weights() == siglip() { SIGLIP_COST } else { 1.0 };
         let features = backbone.zip(pixels.first()).map_or(usual, |(backbone, pixels)| {
@@ -192,13 +211,18 @@ impl Project {
             drop(backbone.features(&id, &[pixels]));
             began.elapsed().as_secs_f64()
         });
-        let modified = |file: &PathBuf| fs::metadata(file).and_then(|found| found.modified()).ok();
-        let trained = modified(&self.model_path()).filter(|_| !self.is_changing_network());
+
+        let trained = if self.is_changing_network() { None } else { modified(&self.model_path()) };
         let new = files.iter().filter(|file| modified(file) > trained).count();
         Ok(Some(files.len() as f64 * reading + new as f64 * (reading + features)))
     }
 }
 
+fn modified(file: &Path) -> Option<SystemTime> {
+    file.metadata().ok()?.modified().ok()
+}
+
+/// The content of a few files, evenly spread.
 fn some_of(files: &[PathBuf]) -> Result<Vec<Vec<u8>>, ProjectError> {
     let some = files.iter().step_by(files.len().div_ceil(TIMED).max(1));
     some.map(|file| fs::read(file).map_err(failed(file))).collect()

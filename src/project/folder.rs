@@ -53,6 +53,10 @@ fn id_from(text: &str) -> String {
     blake3::hash(text.as_bytes()).to_hex()[..ID_DIGITS].to_owned()
 }
 
+fn subfolders(folder: &Path) -> Vec<PathBuf> {
+    listed(folder, true).iter().map(|name| folder.join(name)).collect()
+}
+
 /// The folder of projects.
 #[derive(Clone, Debug)]
 pub struct Projects(PathBuf);
@@ -70,7 +74,7 @@ pub struct Project {
 pub(super) struct Settings {
     /// The label column of a table, if the user chose it.
     pub(super) label: Option<String>,
-    /// What that column holds, if the user chose it.
+    /// What the label column holds, if the user chose it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) task: Option<Task>,
     /// The secret that locks its runs.
@@ -79,6 +83,17 @@ pub(super) struct Settings {
     pub(super) inputs: Option<Inputs>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) network: Option<NetworkChoice>,
+}
+
+impl Settings {
+    fn read(path: &Path) -> io::Result<Self> {
+        let fields: serde_json::Map<_, _> = serde_json::from_slice(&fs::read(path)?)?;
+        let settings: Self = serde_json::from_value(fields.into())?;
+        if settings.secret.as_deref() == Some("") {
+            return Err(io::Error::other("the secret is empty"));
+        }
+        Ok(settings)
+    }
 }
 
 /// What a model of pictures learns from.
@@ -144,9 +159,10 @@ impl Projects {
     pub fn with_id(&self, id: &str, name: &str) -> Result<Project, ProjectError> {
         // A folder that was copied by hand has the id of its original.
         let mut all = self.open(name).into_iter().chain(self.list());
-        let gone =
-            || refused("this project was deleted; Undo under All projects may bring it back");
-        all.find(|project| project.id() == id).map_or_else(gone, Ok)
+        match all.find(|project| project.id() == id) {
+            Some(project) => Ok(project),
+            None => refused("this project was deleted; Undo under All projects may bring it back"),
+        }
     }
 
     /// Takes back [`Projects::create`]. A project that has anything in it stays.
@@ -170,6 +186,7 @@ impl Projects {
         if others.len() >= MAX_PROJECTS {
             return refused(format!("there are {MAX_PROJECTS} projects; remove one first"));
         }
+
         let project = self.named(unused(name, others.iter())?);
         fs::create_dir(&project.folder).map_err(failed(&project.folder))?;
         project.write_id(&id_from(&format!("{}/{name}", now())))?;
@@ -180,12 +197,12 @@ impl Projects {
 
     /// The project for this machine's photos in another machine's invitation. `key` finds it again.
     pub(crate) fn for_invitation(&self, name: &str, key: &str) -> Result<Project, ProjectError> {
-        let has_key = |project: &Project| {
-            fs::read(project.folder.join(JOINED)).is_ok_and(|noted| noted == key.as_bytes())
-        };
-        if let Some(known) = self.list().into_iter().find(has_key) {
-            return Ok(known);
+        for known in self.list() {
+            if fs::read(known.folder.join(JOINED)).is_ok_and(|noted| noted == key.as_bytes()) {
+                return Ok(known);
+            }
         }
+
         let project = numbered(name, |name| self.create(name))?;
         replace_private(&project.folder.join(JOINED), key.as_bytes())
             .map_err(failed(&project.folder))?;
@@ -200,6 +217,7 @@ impl Projects {
         let others = listed(&self.0, true);
         let renamed =
             self.named(unused(name, others.iter().filter(|other| **other != project.name))?);
+
         project.pin_id()?;
         atomic_file::rename(&project.folder, &renamed.folder).map_err(failed(&project.folder))?;
         project.hand_runs_to(&renamed);
@@ -228,11 +246,12 @@ impl Project {
     /// Identifies it, also after a rename. A new project of the same name has another id.
     #[must_use]
     pub fn id(&self) -> String {
-        let is_id = |text: &String| {
-            text.len() == ID_DIGITS && text.bytes().all(|byte| byte.is_ascii_hexdigit())
-        };
-        let kept = fs::read_to_string(self.folder.join(ID)).ok().filter(is_id);
-        kept.unwrap_or_else(|| id_from(&self.name))
+        match fs::read_to_string(self.folder.join(ID)) {
+            Ok(id) if id.len() == ID_DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit()) => {
+                id
+            }
+            _ => id_from(&self.name),
+        }
     }
 
     /// Keeps an id that only follows from the name.
@@ -246,16 +265,20 @@ impl Project {
 
     /// The modification times of its folders and files. They are quick to read, and differ after a change.
     pub(crate) fn stamp(&self) -> String {
-        let folders = |folder: PathBuf| {
-            let inner: Vec<_> =
-                listed(&folder, true).iter().map(|name| folder.join(name)).collect();
-            inner.into_iter().chain([folder])
-        };
-        let own = ["", ".undo", SETTINGS, CONTRIBUTORS, WAITING].map(|name| self.folder.join(name));
-        let paths = folders(self.photos_path()).flat_map(folders).chain(own);
-        let paths = paths.chain([self.table_path(), self.model_path()]);
-        let times: Vec<_> =
-            paths.map(|path| path.metadata().and_then(|found| found.modified()).ok()).collect();
+        let mut paths = Vec::new();
+        for split in subfolders(&self.photos_path()).into_iter().chain([self.photos_path()]) {
+            paths.extend(subfolders(&split));
+            paths.push(split);
+        }
+        paths.extend(
+            ["", ".undo", SETTINGS, CONTRIBUTORS, WAITING].map(|name| self.folder.join(name)),
+        );
+        paths.extend([self.table_path(), self.model_path()]);
+
+        let times: Vec<_> = paths
+            .iter()
+            .map(|path| path.metadata().and_then(|found| found.modified()).ok())
+            .collect();
         id_from(&format!("{} {times:?}", self.name))
     }
 
@@ -279,7 +302,7 @@ impl Project {
         self.folder.join("photos")
     }
 
-    /// It exists once anybody has contributed.
+    /// The folder of contributors exists once anybody has contributed.
     pub(super) fn contributors_path(&self) -> PathBuf {
         self.folder.join(CONTRIBUTORS)
     }
@@ -319,9 +342,10 @@ impl Project {
         // A table trains in seconds, and its columns may have changed. A contributor who was taken out must leave no trace.
         let continues =
             !afresh && keeps_network && !self.has_table() && !self.contributors_path().exists();
-        let init = Some(self.model_path()).filter(|model| continues && model.exists());
+        let init = (continues && self.model_path().exists()).then(|| self.model_path());
         let mut given =
             RunConfig { data: Some(self.source().to_string()), init, ..RunConfig::default() };
+
         if keeps_network
             && self.contributors_path().exists()
             && Pooled::find(&self.source()).is_none()
@@ -332,10 +356,13 @@ impl Project {
         }
         self.apply_inputs(&mut given);
         given.settings.task = self.task();
+
         // Only one member of an ensemble could be continued, which would be a weaker model.
-        if given.init.take_if(|_| self.model().is_ok_and(|model| model.is_ensemble())).is_some() {
+        if given.init.is_some() && self.model().is_ok_and(|model| model.is_ensemble()) {
+            given.init = None;
             given.settings.tune = Some(true);
         }
+
         let example = fs::read_to_string(self.folder.join(EXAMPLE));
         if example.is_ok_and(|count| count == self.example_count().to_string()) {
             given.settings.epochs = Some(EXAMPLE_EPOCHS);
@@ -347,12 +374,12 @@ impl Project {
     }
 
     fn example_count(&self) -> usize {
-        let within =
-            |folder: PathBuf| listed(&folder, true).into_iter().map(move |name| folder.join(name));
-        within(self.photos_path()).flat_map(within).map(|class| listed(&class, false).len()).sum()
+        let classes =
+            subfolders(&self.photos_path()).into_iter().flat_map(|split| subfolders(&split));
+        classes.map(|class| listed(&class, false).len()).sum()
     }
 
-    /// It trains briefly until photos are added or deleted.
+    /// The example project trains briefly until photos are added or deleted.
     pub(super) fn mark_as_example(&self) -> Result<(), ProjectError> {
         let count = self.example_count().to_string();
         replace_private(&self.folder.join(EXAMPLE), count.as_bytes()).map_err(failed(&self.folder))
@@ -389,13 +416,7 @@ impl Project {
         if path.symlink_metadata().is_err_and(|error| error.kind() == io::ErrorKind::NotFound) {
             return Ok(Settings::default());
         }
-        let read = || -> io::Result<Settings> {
-            let fields: serde_json::Map<_, _> = serde_json::from_slice(&fs::read(&path)?)?;
-            let settings: Settings = serde_json::from_value(fields.into())?;
-            let is_blank = settings.secret.as_deref() == Some("");
-            if is_blank { Err(io::Error::other("the secret is empty")) } else { Ok(settings) }
-        };
-        read().or_else(|error| {
+        Settings::read(&path).or_else(|error| {
             refused(format!(
                 "{} cannot be read ({error}); repair it, or delete it and then choose the lock and the label column again",
                 shown_path(&path)
@@ -406,9 +427,8 @@ impl Project {
     pub(super) fn save_settings(&self, settings: &Settings) -> Result<(), ProjectError> {
         let mut settings = settings.clone();
         // Creating the file must not change the network.
-        if !self.folder.join(SETTINGS).exists() && !self.has_table() {
-            settings.network =
-                settings.network.or_else(|| Some(self.chosen_network(self.model().ok().as_ref())));
+        if !self.folder.join(SETTINGS).exists() && !self.has_table() && settings.network.is_none() {
+            settings.network = Some(self.chosen_network(self.model().ok().as_ref()));
         }
         self.write_settings(&settings)
     }

@@ -94,6 +94,8 @@ pub(super) fn listed(folder: &Path, folders: bool) -> Vec<String> {
 
 /// Fails unless `names` has this one.
 pub(super) fn known(kind: &'static str, name: &str, names: &[String]) -> Result<(), ProjectError> {
-    let is_known = names.iter().any(|known| known == name);
-    is_known.then_some(()).ok_or_else(|| ProjectError::Unknown { kind, name: name.to_owned() })
+    if !names.iter().any(|known| known == name) {
+        return Err(ProjectError::Unknown { kind, name: name.to_owned() });
+    }
+    Ok(())
 }

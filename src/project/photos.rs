@@ -1,6 +1,9 @@
 //! The photos of a project. A photo's file name is unique in its project, and identifies it.
 
-use std::{fs, io, path::PathBuf};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
 
 use ffp2p_files::atomic_file;
 
@@ -19,7 +22,7 @@ use crate::{
 
 /// The sides of thumbnails.
 const THUMBNAIL: usize = 112;
-const LARGE: usize = 448;
+const LARGE_THUMBNAIL: usize = 448;
 
 /// Where a photo is.
 pub(super) struct Location {
@@ -46,11 +49,14 @@ impl Project {
 
     /// The name and the file of each photo in a class's folders.
     pub(super) fn files(&self, class: &str) -> Vec<(String, PathBuf)> {
-        let of_split = |split: &str| {
+        let mut files = Vec::new();
+        for split in SPLITS {
             let folder = self.class_path(split, class);
-            listed(&folder, false).into_iter().map(move |name| (name.clone(), folder.join(name)))
-        };
-        SPLITS.into_iter().flat_map(of_split).collect()
+            files.extend(
+                listed(&folder, false).into_iter().map(|name| (name.clone(), folder.join(name))),
+            );
+        }
+        files
     }
 
     /// Deletes a class with its photos. [`Project::undo`] brings them back.
@@ -60,7 +66,10 @@ impl Project {
     pub fn remove_class(&self, class: &str) -> Result<(), ProjectError> {
         let class = self.mark(class)?;
         self.before_change();
-        self.files(&class.folder).iter().for_each(|(photo, _)| self.remove_thumbnail(photo));
+        for (photo, _) in self.files(&class.folder) {
+            self.remove_thumbnail(&photo);
+        }
+
         // The training folder identifies the class, so it goes last.
         let folders = SPLITS.map(|split| (split, self.class_path(split, &class.folder)));
         let mut folders = folders.into_iter().rev().filter(|(_, folder)| folder.exists());
@@ -70,10 +79,11 @@ impl Project {
     }
 
     pub(super) fn locate_in(&self, class: Mark, photo: &str) -> Option<Location> {
-        let is_name = std::path::Path::new(photo).file_name().is_some_and(|name| name == photo);
+        if Path::new(photo).file_name().is_none_or(|name| name != photo) || photo.starts_with('.') {
+            return None;
+        }
         let files = SPLITS.map(|split| (split, self.class_path(split, &class.folder).join(photo)));
-        let is_photo = |file: &PathBuf| is_name && !photo.starts_with('.') && file.is_file();
-        let (split, file) = files.into_iter().find(|(_, file)| is_photo(file))?;
+        let (split, file) = files.into_iter().find(|(_, file)| file.is_file())?;
         Some(Location { class, split, name: photo.to_owned(), file })
     }
 
@@ -107,7 +117,7 @@ impl Project {
         self.move_photo_of(None, photo, class)
     }
 
-    /// The same, only if the photo is in the class with the id `within`.
+    /// Moves a photo, if it is in the class with the id `within`.
     pub(crate) fn move_photo_of(
         &self,
         within: Option<&str>,
@@ -133,7 +143,7 @@ impl Project {
         self.remove_photo_of(None, photo)
     }
 
-    /// The same, only if the photo is in the class with the id `within`.
+    /// Deletes a photo, if it is in the class with the id `within`.
     pub(crate) fn remove_photo_of(
         &self,
         within: Option<&str>,
@@ -163,7 +173,9 @@ impl Project {
             return refused("this photo stayed on its machine; look at it there");
         }
         let path = self.thumbnail_path(photo);
-        if let Some(kept) = fs::read(&path).ok().filter(|bytes| !bytes.is_empty()) {
+        if let Ok(kept) = fs::read(&path)
+            && !kept.is_empty()
+        {
             return Ok(kept);
         }
         let made = thumbnail_of(&fs::read(&file).map_err(failed(&file))?)
@@ -173,14 +185,14 @@ impl Project {
         Ok(made)
     }
 
-    /// The same at four times the side. It is not kept.
+    /// A thumbnail of four times the usual side, which is not kept.
     pub(crate) fn large_thumbnail(&self, photo: &str) -> Result<Vec<u8>, ProjectError> {
         let file = self.locate(photo, None)?.file;
-        square_of(&fs::read(&file).map_err(failed(&file))?, LARGE)
+        square_of(&fs::read(&file).map_err(failed(&file))?, LARGE_THUMBNAIL)
             .or_else(|flaw| refused(format!("{photo} {flaw}")))
     }
 
-    /// It is only a cache, so it is not synced.
+    /// A thumbnail is only a cache, so it is not synced.
     pub(super) fn keep_thumbnail(&self, photo: &str, png: &[u8]) -> io::Result<()> {
         let folder = self.path().join("thumbnails");
         fs::create_dir_all(&folder)?;

@@ -29,7 +29,7 @@ pub struct Table {
     pub columns: Vec<String>,
     /// The column that is learnt, if one was chosen or found.
     pub label: Option<String>,
-    /// What that column holds, if that was chosen or found.
+    /// What the label column holds, if that was chosen or found.
     pub task: Option<Task>,
     /// What was read and left out, or why it cannot be trained on with this label.
     pub found: String,
@@ -38,6 +38,10 @@ pub struct Table {
 }
 
 const SHOWN_ROWS: usize = 5;
+
+fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    atomic_file::replace_with(to, |to| io::copy(&mut File::open(from)?, to).map(drop))
+}
 
 impl Project {
     pub(super) fn set_table(&self, file: &Path) -> Result<(), ProjectError> {
@@ -50,20 +54,18 @@ impl Project {
                 shown_path(file)
             ));
         }
+
         let settings = self.settings()?;
         let path = self.table_path();
         self.before_change();
-        let copy = |from: &Path, to: &Path| {
-            atomic_file::replace_with(to, |to| io::copy(&mut File::open(from)?, to).map(drop))
-        };
         let replaced = path.exists();
         // Earlier steps bring photos back, which cannot be beside a table.
         if replaced || !self.steps().is_empty() {
             let act =
                 Act::SetTable { replaced, label: settings.label.clone(), task: settings.task };
-            let keep =
-                |step: &Path| if replaced { copy(&path, &step.join(CONTENT)) } else { Ok(()) };
-            record(Env::process(), self.path(), &act, keep)?;
+            record(Env::process(), self.path(), &act, |step| {
+                if replaced { copy(&path, &step.join(CONTENT)) } else { Ok(()) }
+            })?;
         }
         self.save_settings(&Settings { label: None, task: None, ..settings })?;
         copy(file, &path).map_err(failed(&path))
@@ -85,7 +87,7 @@ impl Project {
         }
     }
 
-    /// As training reads it: with dates, ramps and free text.
+    /// The table as training reads it: with dates, ramps and free text.
     pub(super) fn read_table(&self) -> Result<Data, DataError> {
         let hints = Hints {
             is_detailed: true,
@@ -99,7 +101,11 @@ impl Project {
     /// Reads its table; `None` for a project of photos.
     #[must_use]
     pub fn table(&self) -> Option<Table> {
-        let path = Some(self.table_path()).filter(|path| path.exists())?;
+        if !self.has_table() {
+            return None;
+        }
+
+        let path = self.table_path();
         let columns = column_names(&path).unwrap_or_default();
         let rows = first_rows(&path, SHOWN_ROWS).unwrap_or_default();
         Some(match self.read_table() {
@@ -128,13 +134,13 @@ impl Project {
         known("column", column, &column_names(&self.table_path())?)?;
         self.before_change();
         let settings = self.settings()?;
-        let task = settings.task.filter(|_| settings.label.as_deref() == Some(column));
+        let task = if settings.label.as_deref() == Some(column) { settings.task } else { None };
         self.save_settings(&Settings { label: Some(column.to_owned()), task, ..settings })
     }
 
-    /// `None` leaves it to the table.
+    /// What the label column holds, if the user chose it.
     pub(super) fn task(&self) -> Option<Task> {
-        self.settings().ok()?.task.filter(|_| self.has_table())
+        if self.has_table() { self.settings().ok()?.task } else { None }
     }
 
     /// Chooses what the label column holds.

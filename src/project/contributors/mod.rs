@@ -69,13 +69,13 @@ impl Contributor {
 fn free_name(typed: &str, others: &[Contributor]) -> Result<String, ProjectError> {
     let name = Project::check_name(typed)?;
     let is_numbered = name.ends_with(|letter: char| letter.is_ascii_digit());
-    let numbered = (2..others.len() + 2).map(|number| match is_numbered {
-        true => format!("{name} ({number})"),
-        false => format!("{name} {number}"),
+    let numbered = (2..others.len() + 2).map(|number| {
+        if is_numbered { format!("{name} ({number})") } else { format!("{name} {number}") }
     });
-    let is_free =
-        |candidate: &String| others.iter().all(|other| folded(&other.name) != folded(candidate));
-    Ok([name.clone()].into_iter().chain(numbered).find(is_free).unwrap_or_default())
+    let mut candidates = [name.clone()].into_iter().chain(numbered);
+    let free = candidates
+        .find(|candidate| others.iter().all(|other| folded(&other.name) != folded(candidate)));
+    Ok(free.unwrap_or_default())
 }
 
 impl Project {
@@ -92,7 +92,7 @@ impl Project {
         self.contributors_path().join(format!("{id}.json"))
     }
 
-    /// In the order of their arrival.
+    /// Its contributors, in the order of their arrival.
     pub(crate) fn contributors(&self) -> Vec<Contributor> {
         let names = listed(&self.contributors_path(), false);
         let ids = names.iter().filter_map(|name| name.strip_suffix(".json"));
@@ -102,7 +102,10 @@ impl Project {
     }
 
     pub(crate) fn contributor(&self, id: &str) -> Option<Contributor> {
-        let file = fs::read(self.record_path(Some(id).filter(|id| is_contributor_id(id))?)).ok()?;
+        if !is_contributor_id(id) {
+            return None;
+        }
+        let file = fs::read(self.record_path(id)).ok()?;
         serde_json::from_slice(&file).ok().filter(|contributor: &Contributor| contributor.id == id)
     }
 
@@ -122,6 +125,7 @@ impl Project {
                 "this project has {MAX_CONTRIBUTORS} contributors already; ask the host to take one out"
             ));
         }
+
         let since = others.iter().map(|other| other.since.saturating_add(1)).fold(now(), u64::max);
         let new = Contributor { id: id.to_owned(), name: free_name(name, &others)?, kind, since };
         let path = self.record_path(id);
@@ -151,12 +155,14 @@ impl Project {
         {
             // Undo may bring photos of theirs back, and a machine's list keeps them from coming twice.
             if self.steps().is_empty() && self.waiting(idle) == 0 {
-                self.files_of_record(&idle.id).iter().for_each(|file| drop(fs::remove_file(file)));
+                for file in self.files_of_record(&idle.id) {
+                    drop(fs::remove_file(file));
+                }
             }
         }
     }
 
-    /// The record first.
+    /// A contributor's record, and then its list of delivered photos.
     fn files_of_record(&self, id: &str) -> Vec<PathBuf> {
         [self.record_path(id), self.delivered_path(id)]
             .into_iter()
@@ -169,6 +175,7 @@ impl Project {
         let Some(Contributor { name, .. }) = self.contributor(id) else {
             return refused("that contributor was taken out already");
         };
+
         self.admit_staged()?;
         self.before_change();
         let classes = self.marks();
@@ -196,23 +203,24 @@ impl Project {
     }
 }
 
-// FOLDED: On a contributor's machine: its project's classes follow those of the invitation's host.
-
 /// The hidden file in a class's folder that has the id of the host's class.
-const CLASSES_FILE: &str = ".host-class";
+const HOST_CLASS_FILE: &str = ".host-class";
 
 /// The class folders below `photos`, by the host's ids. Unlike a name, an id cannot pass to another class.
 pub(crate) fn host_class_ids(photos: &Path) -> BTreeMap<String, String> {
     let classes = photos.join(SPLITS[0]);
-    let with_id = |folder: String| {
-        Some((fs::read_to_string(classes.join(&folder).join(CLASSES_FILE)).ok()?, folder))
-    };
-    listed(&classes, true).into_iter().filter_map(with_id).collect()
+    let mut folders = BTreeMap::new();
+    for folder in listed(&classes, true) {
+        if let Ok(id) = fs::read_to_string(classes.join(&folder).join(HOST_CLASS_FILE)) {
+            folders.insert(id, folder);
+        }
+    }
+    folders
 }
 
 impl Project {
-    /// Renames what the host has renamed, and adds what it has added. `classes` has its ids and names. No class is
-    /// removed, and one whose new name is taken here keeps its old one.
+    /// On a contributor's machine: renames and adds classes as the host has. `classes` has the host's ids and names.
+    /// No class is removed, and one whose new name is taken here keeps its old one.
     pub(crate) fn follow_host_classes(
         &self,
         classes: &[(String, String)],
@@ -221,41 +229,44 @@ impl Project {
         for _ in classes {
             let folders = host_class_ids(&self.photos_path());
             let marks = self.marks();
-            let renames = |(id, name): &&(String, String)| {
-                let own = marks
+            let mut has_renamed = false;
+            for (id, name) in classes {
+                if let Some(own) = marks
                     .iter()
-                    .find(|mark| Some(&mark.folder) == folders.get(id) && mark.name != *name);
-                own.is_some_and(|own| {
-                    self.rename_class(&own.name, name).is_ok_and(|new| new != own.name)
-                })
-            };
-            if classes.iter().filter(renames).count() == 0 {
+                    .find(|mark| Some(&mark.folder) == folders.get(id) && mark.name != *name)
+                {
+                    has_renamed |=
+                        self.rename_class(&own.name, name).is_ok_and(|new| new != own.name);
+                }
+            }
+            if !has_renamed {
                 break;
             }
         }
+
         let folders = host_class_ids(&self.photos_path());
         for (id, name) in classes.iter().filter(|(id, _)| !folders.contains_key(id)) {
             let name = match self.add_class(name) {
                 Err(ProjectError::Taken(name)) => name,
                 added => added?,
             };
-            let is_free = |mark: &Mark| {
-                classes.iter().all(|(other, _)| folders.get(other) != Some(&mark.folder))
-            };
-            let Some(mark) = self.mark(&name).ok().filter(is_free) else { continue };
+            let Ok(mark) = self.mark(&name) else { continue };
+            if classes.iter().any(|(other, _)| folders.get(other) == Some(&mark.folder)) {
+                continue;
+            }
+
             self.write_mark(&mark.folder, &mark)?;
-            let path = self.class_path(SPLITS[0], &mark.folder).join(CLASSES_FILE);
+            let path = self.class_path(SPLITS[0], &mark.folder).join(HOST_CLASS_FILE);
             atomic_file::replace(&path, id.as_bytes()).map_err(failed(&path))?;
         }
         Ok(())
     }
 }
 
-// FOLDED: On a contributor's machine: the note that its project's model is that of another machine's invitation.
-// FOLDED: The photos here are only a part of what that model learnt from, so no figure can be made from them.
-
 const ROOM_FILE: &str = "room.json";
 
+/// A contributor's note that its project's model is that of another machine's invitation. The photos here are only a
+/// part of what that model learnt from, so no figure can be made from them.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub(crate) struct Room {
     /// The hash of the model.
@@ -301,7 +312,7 @@ impl Project {
             .map_err(failed(&path))
     }
 
-    /// `None` if the model is this project's own.
+    /// The invitation that the model came from; `None` if it is this project's own.
     pub(crate) fn room_of(&self, model: &Model) -> Option<Room> {
         let room: Room =
             serde_json::from_slice(&fs::read(self.path().join(ROOM_FILE)).ok()?).ok()?;

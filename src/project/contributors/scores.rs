@@ -23,7 +23,7 @@ pub(crate) struct Score {
     /// Its photos that the review gets right, and all that were judged.
     right: usize,
     of: usize,
-    /// How many of them a model gets right that saw none of its photos.
+    /// How many of its photos a model gets right that saw none of them.
     unseen: Option<usize>,
     /// For a machine: its misclassified photos with the predicted labels, the most confident first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -37,7 +37,7 @@ pub(crate) struct RoomScores {
     right: usize,
     of: usize,
     contributors: usize,
-    /// Those of the machines.
+    /// The score of each machine.
     each: Vec<Score>,
 }
 
@@ -47,7 +47,7 @@ impl RoomScores {
         own.map(|score| score.missed.clone()).unwrap_or_default()
     }
 
-    /// For the contributor with this id.
+    /// The scores as told to the contributor with this id.
     pub(crate) fn in_words(&self, id: &str) -> String {
         let Self { right, of, contributors, each } = self;
         let percent = 100.0 * *right as f64 / (*of).max(1) as f64;
@@ -58,9 +58,9 @@ impl RoomScores {
         );
         if let Some(Score { right, of, unseen, .. }) = each.iter().find(|score| score.id == id) {
             words += &format!(". Of this machine's photos it gets {right} of {of} right");
-            words.extend(
-                unseen.map(|unseen| format!(", and a model that saw none of them {unseen}")),
-            );
+            if let Some(unseen) = unseen {
+                words += &format!(", and a model that saw none of them {unseen}");
+            }
         }
         words
     }
@@ -76,6 +76,7 @@ impl Project {
             self.contributor(&score.id)
                 .is_some_and(|contributor| contributor.kind() == Kind::Machine)
         });
+
         let mut wrong: Vec<_> =
             guesses.iter().filter(|(_, guess)| guess.label != guess.truth).collect();
         wrong.sort_by(|(_, a), (_, b)| b.probability.total_cmp(&a.probability));
@@ -90,7 +91,7 @@ impl Project {
         Ok(RoomScores { right, of: guesses.len(), contributors, each })
     }
 
-    /// The host first. Empty unless the model was judged on a contributor's photo.
+    /// Each contributor's score, the host's first. Empty unless the model was judged on a contributor's photo.
     pub(crate) fn scores(&self) -> Result<Vec<Score>, ProjectError> {
         let guesses = self.review()?;
         let unseen = self.unseen_review()?;
@@ -103,14 +104,15 @@ impl Project {
                 *score.unseen.get_or_insert(0) += usize::from(*is_right);
             }
         }
+
         let others =
             self.contributors().into_iter().map(|contributor| (contributor.id, contributor.name));
-        let all = [(String::new(), HOST.to_owned())].into_iter().chain(others);
-        let named = |(id, name): (String, String)| {
-            let score = scores.remove(id.as_str())?;
-            Some(Score { id, name, ..score })
-        };
-        let all: Vec<_> = all.filter_map(named).collect();
+        let mut all = Vec::new();
+        for (id, name) in [(String::new(), HOST.to_owned())].into_iter().chain(others) {
+            if let Some(score) = scores.remove(id.as_str()) {
+                all.push(Score { id, name, ..score });
+            }
+        }
         Ok(if all.iter().all(|score| score.id.is_empty()) { Vec::new() } else { all })
     }
 }

@@ -39,6 +39,7 @@ const MAX_GUEST_BYTES: u64 = 128 << 20;
 /// Digits of a hash that tell photos, or classes, apart.
 const DIGITS: usize = 12;
 const DELIVERY: &str = ".delivery";
+const NOT_YOURS: &str = "that is not one of your photos; choose one from your list";
 
 /// A photo that a guest has sent and that can be decoded.
 #[derive(Debug)]
@@ -127,12 +128,13 @@ impl Project {
     fn staged_photos(&self) -> Vec<StagedPhoto> {
         let folder = self.waiting_path();
         let marks = self.marks();
-        let staged = |file: String| {
-            let (class, photo) = file.split_once('~')?;
+        let mut staged = Vec::new();
+        for file in listed(&folder, false) {
+            let Some((class, photo)) = file.split_once('~') else { continue };
             let class = marks.iter().find(|mark| digits(mark.id.as_bytes()) == class).cloned();
-            Some(StagedPhoto { name: photo.to_owned(), class, file: folder.join(&file) })
-        };
-        listed(&folder, false).into_iter().filter_map(staged).collect()
+            staged.push(StagedPhoto { name: photo.to_owned(), class, file: folder.join(&file) });
+        }
+        staged
     }
 
     fn staged_delivery(&self, id: &str) -> Option<FeatureUpload> {
@@ -143,7 +145,7 @@ impl Project {
         !listed(&self.waiting_path(), false).is_empty()
     }
 
-    /// The number of its photos that are not in the classes yet.
+    /// The number of a contributor's photos that are not in the classes yet.
     pub(crate) fn waiting(&self, Contributor { id, .. }: &Contributor) -> usize {
         let files = listed(&self.waiting_path(), false);
         let photos = files.iter().filter_map(|file| file.split_once('~'));
@@ -155,7 +157,7 @@ impl Project {
         owners.filter(|owner| owner == id).count() + features
     }
 
-    /// Its photos, waiting or not, and the number of all photos in the project.
+    /// A contributor's photos, waiting or not, and the number of all photos in the project.
     fn own_and_all(&self, id: &str) -> (Vec<OwnPhoto>, usize) {
         let mut photos = Vec::new();
         for class in self.marks() {
@@ -211,13 +213,14 @@ impl Project {
             }
             None => {}
         }
+
         self.stage(&format!("{}~{name}", digits(class.as_bytes())), photo.file)?;
         // It is only a cache.
         let _ = self.keep_thumbnail(&name, &photo.thumbnail);
         Ok(name)
     }
 
-    /// The thumbnail of one of its own photos.
+    /// The thumbnail of one of a guest's own photos.
     pub(crate) fn thumbnail_for(
         &self,
         guest: &Contributor,
@@ -231,7 +234,7 @@ impl Project {
         fs::read(self.thumbnail_path(photo)).or_else(|_| self.thumbnail(photo))
     }
 
-    /// Deletes one of its own photos for good. During a training, that works only for a waiting one.
+    /// Deletes one of a guest's own photos for good. During a training, that works only for a waiting one.
     pub(crate) fn withdraw_photo(
         &self,
         guest: &Contributor,
@@ -259,13 +262,13 @@ impl Project {
         pinned_backbone(&self.photos_path()).unwrap_or_else(|| weights.weights())
     }
 
-    /// Chooses that backbone to suit the photos that are here, unless there are features already.
+    /// Chooses the contributors' backbone to suit the photos that are here, unless there are features already.
     pub(crate) fn choose_backbone(&self, weights: &BackboneId) -> Result<(), ProjectError> {
         // Undo may bring features back.
         let may_have_features =
             Pooled::find(&self.source()).is_some() || self.has_staged() || !self.steps().is_empty();
         let folder = self.photos_path();
-        if may_have_features && pinned_backbone(&folder).is_some() || !folder.exists() {
+        if (may_have_features && pinned_backbone(&folder).is_some()) || !folder.exists() {
             return Ok(());
         }
         let id = self.side_of_photos()?.map(|side| sized(weights, side, self.photo_count()));
@@ -282,6 +285,7 @@ impl Project {
         let Some(delivery) = FeatureUpload::read(bytes) else {
             return refused("its features cannot be read; install the host's version of ffp2p");
         };
+
         let wanted = self.contributors_backbone(weights);
         let given = delivery.backbone();
         let count = delivery.photos().count();
@@ -320,8 +324,10 @@ impl Project {
             }
         }
         for name in listed(&self.waiting_path(), false) {
-            let id = name.strip_suffix(DELIVERY).filter(|id| self.contributor(id).is_some());
-            if let Some((id, delivery)) = id.and_then(|id| Some((id, self.staged_delivery(id)?))) {
+            if let Some(id) = name.strip_suffix(DELIVERY)
+                && self.contributor(id).is_some()
+                && let Some(delivery) = self.staged_delivery(id)
+            {
                 self.admit(id, &delivery).map_err(failed(&self.photos_path()))?;
             }
             let file = self.waiting_path().join(name);
@@ -345,8 +351,11 @@ impl Project {
             if is_known || class.is_some() {
                 kept.insert(photo.id.clone(), photo.tag);
             }
-            new.extend(class.filter(|_| !is_known).map(|class| (photo.id.clone(), (class, photo))));
+            if !is_known && let Some(class) = class {
+                new.insert(photo.id.clone(), (class, photo));
+            }
         }
+
         let (own, all) = self.own_and_all(id);
         let names: BTreeSet<_> =
             kept.keys().map(|photo| contributed_name(id, photo, ENDING)).collect();
@@ -358,12 +367,14 @@ impl Project {
             fs::create_dir_all(&folder)?;
             write_synced(&folder.join(contributed_name(id, &photo.id, ENDING)), photo.features)?;
         }
-        let line = |(photo, tag): (String, Option<FileTag>)| {
-            tag.map_or(photo.clone(), |tag| format!("{photo} {tag}"))
-        };
-        let list: Vec<_> = kept.into_iter().map(line).collect();
+
+        let list: Vec<_> = kept
+            .into_iter()
+            .map(|(photo, tag)| match tag {
+                Some(tag) => format!("{photo} {tag}"),
+                None => photo,
+            })
+            .collect();
         atomic_file::replace(&self.delivered_path(id), list.join("\n").as_bytes())
     }
 }
-
-const NOT_YOURS: &str = "that is not one of your photos; choose one from your list";

@@ -18,7 +18,7 @@ use crate::{
 
 /// With fewer contributors, leaving one out leaves too little to learn from.
 const MIN_FOR_UNSEEN: usize = 3;
-/// Models that are trained for it, at most. With more contributors, each leaves several out.
+/// Models that are trained without some contributors, at most. With more contributors, each leaves several out.
 const MAX_FOLDS: usize = 6;
 
 /// The class that a model sees in a photo.
@@ -53,12 +53,14 @@ pub(super) fn cross_validate(
     if !SampleForm::of(data).has_samples_of(&model.spec.form) {
         return refused("the photos have another size than the model's; train again");
     }
+
     let answers = model.test_probabilities(env, data, &pool)?;
     let mut all: BTreeMap<_, _> = test_files
         .iter()
         .zip(answers.rows())
         .map(|(file, row)| (*file, answer(model_ids, &model.prediction(row.to_vec()))))
         .collect();
+
     let mut warning = data.fold_warning().map(ToString::to_string);
     if let Some(found) = CrossValidation::new(data) {
         for fold in judge_folds::<ProjectError>(env, &found.data, &found.folds, sink) {
@@ -82,12 +84,14 @@ pub(super) fn leave_contributors_out(
     if owners.len() < MIN_FOR_UNSEEN || data.backbone().is_none() {
         return BTreeMap::new();
     }
+
     let numbers: BTreeMap<_, u32> = owners.into_iter().zip(0..).collect();
     let owner_of: BTreeMap<_, _> =
         photos.iter().map(|(name, file)| (file, numbers[&contributor_of(name)])).collect();
     let data = data.with_all_for_training();
     let groups: Vec<u32> =
         data.files().iter().map(|file| owner_of.get(file).copied().unwrap_or(0)).collect();
+
     let mut is_right = BTreeMap::new();
     for fold in judge_folds::<ProjectError>(
         env,

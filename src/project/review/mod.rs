@@ -20,14 +20,13 @@ use super::{
     trained::Trained,
 };
 use crate::{
-    data::{FileHash, Reading},
+    data::FileHash,
     env::Env,
     events::{EventSink, Stage, progress::Progress},
     model::{Explanation, Model},
-    train::pipeline,
 };
 
-const FILE: &str = "review.json";
+const REVIEW_FILE: &str = "review.json";
 
 const DIVIDED_SERIES: &str = "an earlier version tested each frame of a series on its own, so the accuracy may be too high (train again)";
 
@@ -88,6 +87,7 @@ impl Project {
             None if trained.is_changed() => Review::default(),
             None => self.compute_review(&trained, sink)?,
         };
+
         let names = trained.names();
         let ids = trained.class_ids();
         let named = trained.photos().filter_map(|(photo, truth)| {
@@ -101,7 +101,7 @@ impl Project {
         Ok(named.collect())
     }
 
-    /// After [`Project::review`]; empty with fewer than three contributors.
+    /// After [`Project::review`]: which photos a model knows without their contributor. Empty with fewer than three contributors.
     pub(super) fn unseen_review(&self) -> Result<BTreeMap<String, bool>, ProjectError> {
         Ok(self.kept_review(&self.model()?).unwrap_or_default().unseen)
     }
@@ -109,8 +109,7 @@ impl Project {
     /// After [`Project::review`]: why its accuracy may be too high.
     pub(crate) fn review_warning(&self, model: &Model) -> Option<String> {
         let review = self.kept_review(model)?;
-        let has_series = || review.guesses.keys().any(|photo| photo.contains("frame"));
-        if !review.keeps_groups && has_series() {
+        if !review.keeps_groups && review.guesses.keys().any(|photo| photo.contains("frame")) {
             return Some(DIVIDED_SERIES.to_owned());
         }
         review.warning
@@ -130,7 +129,7 @@ impl Project {
         )
     }
 
-    /// The share of those that it gets right.
+    /// The share of the review's photos that a model on features gets right.
     pub(crate) fn quick_accuracy(&self) -> Option<f64> {
         let results = self.quick_results()?;
         Some(results.values().filter(|is_right| **is_right).count() as f64 / results.len() as f64)
@@ -141,8 +140,9 @@ impl Project {
     }
 
     fn review_of(&self, model: &str) -> Option<Review> {
-        let kept: Review = serde_json::from_slice(&fs::read(self.path().join(FILE)).ok()?).ok()?;
-        Some(kept).filter(|review| review.model == model)
+        let kept: Review =
+            serde_json::from_slice(&fs::read(self.path().join(REVIEW_FILE)).ok()?).ok()?;
+        (kept.model == model).then_some(kept)
     }
 
     /// After [`Project::review`]: the id of the class that the model with this hash sees in each photo.
@@ -158,36 +158,36 @@ impl Project {
     }
 
     pub(super) fn hashed_photos_in(&self, folder: &str) -> Vec<(String, FileHash)> {
-        let hashed = |(name, file)| Some((name, *blake3::hash(&fs::read(file).ok()?).as_bytes()));
-        self.files(folder).into_iter().filter_map(hashed).collect()
+        self.files(folder)
+            .into_iter()
+            .filter_map(|(name, file)| {
+                Some((name, *blake3::hash(&fs::read(file).ok()?).as_bytes()))
+            })
+            .collect()
     }
 
     /// The training photos that are most like the explained one, as far as they can be read. Only a quick model can tell.
     pub(crate) fn nearest_photos(&self, model: &Model, explanation: &Explanation) -> Vec<String> {
-        let read = |spec| {
-            pipeline::read_for(
-                Env::process(),
-                &spec,
-                &self.source(),
-                Reading::default(),
-                &mut |_: &_| (),
-            )
-        };
-        let Some(Ok(data)) = model.quick_spec().map(read) else { return Vec::new() };
+        let Some(spec) = model.quick_spec() else { return Vec::new() };
+        let Ok(data) = self.read_for(&spec) else { return Vec::new() };
+
         let photos = self.hashed_photos();
-        let name = |sample: usize| {
-            let file = data.files().get(sample)?;
-            photos.iter().find(|(_, hash)| hash == file).map(|(name, _)| name.clone())
-        };
-        explanation.nearest(&data, Explanation::NEAREST).into_iter().filter_map(name).collect()
+        let names =
+            explanation.nearest(&data, Explanation::NEAREST).into_iter().filter_map(|sample| {
+                let file = data.files().get(sample)?;
+                photos.iter().find(|(_, hash)| hash == file).map(|(name, _)| name.clone())
+            });
+        names.collect()
     }
 
     /// On features, a review lists every photo.
     pub(super) fn has_review_of_other_photos(&self, model: &Model) -> bool {
+        if model.spec.form.backbone().is_none() {
+            return false;
+        }
         let photos: BTreeSet<_> =
             self.classes().into_iter().flat_map(|class| class.photos).collect();
-        let kept = model.spec.form.backbone().and_then(|_| self.kept_review(model));
-        kept.is_some_and(|kept| !kept.guesses.keys().eq(&photos))
+        self.kept_review(model).is_some_and(|kept| !kept.guesses.keys().eq(&photos))
     }
 
     fn compute_review(
@@ -195,32 +195,23 @@ impl Project {
         trained: &Trained,
         sink: &mut dyn EventSink,
     ) -> Result<Review, ProjectError> {
-        let progress = Progress::new(Env::process(), sink);
+        let env = Env::process();
+        let progress = Progress::new(env, sink);
+        // The environment of the process is never interrupted.
         _ = progress.begin(Stage::Review);
+
         let model = trained.model();
         let marks = self.marks();
-        let path = self.path().join(FILE);
-        let data = pipeline::read_for(
-            Env::process(),
-            &model.spec,
-            &self.source(),
-            Reading::default(),
-            &mut |_: &_| (),
-        )?;
-        let id = |folder: &String| {
-            marks.iter().find(|mark| mark.folder == *folder).map(|mark| mark.id.clone())
-        };
-        let ids: Vec<_> =
-            data.names().iter().map(|folder| id(folder).unwrap_or_default()).collect();
+        let path = self.path().join(REVIEW_FILE);
+        let data = self.read_for(&model.spec)?;
+        let mut ids = Vec::new();
+        for folder in data.names().iter() {
+            let mark = marks.iter().find(|mark| mark.folder == *folder);
+            ids.push(mark.map(|mark| mark.id.clone()).unwrap_or_default());
+        }
+
         let Judged { answers, warning } = progress.with_sink(|sink| {
-            cross_validation::cross_validate(
-                Env::process(),
-                model,
-                trained.class_ids(),
-                &data,
-                &ids,
-                sink,
-            )
+            cross_validation::cross_validate(env, model, trained.class_ids(), &data, &ids, sink)
         })?;
         let photos = self.hashed_photos();
         let guesses = photos.iter().filter_map(|(name, file)| {
@@ -228,9 +219,9 @@ impl Project {
             Some((name.clone(), Guess { class, probability, label: 0, truth: 0 }))
         });
         let guesses = guesses.collect();
-        let unseen = progress.with_sink(|sink| {
-            cross_validation::leave_contributors_out(Env::process(), &data, &photos, sink)
-        });
+        let unseen = progress
+            .with_sink(|sink| cross_validation::leave_contributors_out(env, &data, &photos, sink));
+
         let model = model.hash().to_string();
         let review = Review { model, guesses, unseen, keeps_groups: true, warning };
         if trained.is_changed() || marks != self.marks() {
@@ -238,10 +229,14 @@ impl Project {
         }
         atomic_file::replace(&path, &serde_json::to_vec(&review).unwrap_or_default())
             .map_err(failed(&path))?;
-        let is_right = |(photo, label): &(&String, usize)| {
-            review.guesses.get(*photo).map(|guess| &guess.class) == trained.class_ids().get(*label)
-        };
-        let right = trained.photos().filter(is_right).count();
+
+        let right = trained
+            .photos()
+            .filter(|(photo, label)| {
+                review.guesses.get(*photo).map(|guess| &guess.class)
+                    == trained.class_ids().get(*label)
+            })
+            .count();
         self.add_to_history(PastScore {
             model: review.model.clone(),
             right,
@@ -252,12 +247,11 @@ impl Project {
 
     pub(super) fn forget_review(&self) {
         // There may be none.
-        let _ = fs::remove_file(self.path().join(FILE));
+        let _ = fs::remove_file(self.path().join(REVIEW_FILE));
     }
 }
 
-// FOLDED: The score of each training, so that a user sees whether a change has helped.
-
+/// The score of each training, so that a user sees whether a change has helped.
 const HISTORY_FILE: &str = "history.json";
 
 /// A further entry replaces the oldest.
@@ -280,7 +274,7 @@ impl PastScore {
 }
 
 impl Project {
-    /// The oldest first.
+    /// The scores of its trainings, the oldest first.
     pub(crate) fn history(&self) -> Vec<PastScore> {
         serde_json::from_slice(&fs::read(self.path().join(HISTORY_FILE)).unwrap_or_default())
             .unwrap_or_default()

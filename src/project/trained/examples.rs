@@ -19,7 +19,7 @@ pub(crate) struct Examples {
     table: Option<String>,
     /// The label column, if the user chose it.
     label: Option<String>,
-    /// What it holds, likewise.
+    /// What the label column holds, if the user chose it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     task: Option<Task>,
 }
@@ -41,12 +41,15 @@ impl Examples {
                 task: project.task(),
             };
         }
-        let class = |mark: Mark| {
+
+        let mut classes = Vec::new();
+        for mark in project.marks() {
             let files = project.files(&mark.folder).into_iter();
-            let size = |file: &Path| file.metadata().map_or(0, |found| found.len());
-            (mark, files.map(|(name, file)| (name, size(&file))).collect())
-        };
-        Self { classes: project.marks().into_iter().map(class).collect(), ..Self::default() }
+            let sizes =
+                files.map(|(name, file)| (name, file.metadata().map_or(0, |found| found.len())));
+            classes.push((mark, sizes.collect()));
+        }
+        Self { classes, ..Self::default() }
     }
 
     pub(super) fn photos(&self) -> impl Iterator<Item = &String> {

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// A machine with fewer photos could not fill a batch after its test photos are held out.
-const MIN_PHOTOS: usize = 24;
+const MIN_OWN_PHOTOS: usize = 24;
 /// The steps that a machine of version 0.3.0 trains between two averagings.
 const BRANCH_STEPS: u64 = 8;
 
@@ -54,17 +54,18 @@ impl Project {
             .into_iter()
             .map(|(id, by_class)| (id, by_class.values().sum::<usize>()));
         let (machines, counts): (Vec<_>, Vec<_>) =
-            counts.filter(|(id, count)| present.contains(id) && *count >= MIN_PHOTOS).unzip();
-        if here < MIN_PHOTOS {
+            counts.filter(|(id, count)| present.contains(id) && *count >= MIN_OWN_PHOTOS).unzip();
+        if here < MIN_OWN_PHOTOS {
             return refused(format!(
-                "to tune, this machine needs {MIN_PHOTOS} photos of its own; add some"
+                "to tune, this machine needs {MIN_OWN_PHOTOS} photos of its own; add some"
             ));
         }
         if machines.is_empty() {
             return refused(format!(
-                "tuning needs the machines that have the other photos, at least {MIN_PHOTOS} each; invite them, or take their photos out"
+                "tuning needs the machines that have the other photos, at least {MIN_OWN_PHOTOS} each; invite them, or take their photos out"
             ));
         }
+
         let batch_size = ADAPTER_BATCH_SIZE;
         let trained = (here + counts.iter().sum::<usize>()) * 9 / 10;
         let network = default_weights(Env::process(), Fallback::Refused).networks().last();
@@ -77,6 +78,7 @@ impl Project {
             self.photo_side()?,
             trained as u32,
         );
+
         let epoch_steps = (trained / batch_size).next_multiple_of(machines.len() + 1) as u64;
         let photos =
             blake3::hash(serde_json::json!([Examples::of(self), machines]).to_string().as_bytes());

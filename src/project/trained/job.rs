@@ -130,16 +130,18 @@ impl Project {
             Init::TuneWithin { .. } => (true, None),
             Init::Continue | Init::Afresh => (self.given(afresh).settings.tune.is_some(), None),
         };
-        let is_alike = |job: &TrainingJob| {
-            job.given().init.is_none()
-                && job.note.tunes == tunes
+
+        if let Some(job) = self.job()
+            && !job.is_finished()
+        {
+            let is_alike = job.note.tunes == tunes
                 && job.note.minutes == minutes
-                && job.note.federation == federation
-        };
-        let continues = |job: &TrainingJob| !job.is_finished() && (!afresh || is_alike(job));
-        if let Some(job) = self.job().filter(continues) {
-            return Ok(job);
+                && job.note.federation == federation;
+            if !afresh || (is_alike && job.given().init.is_none()) {
+                return Ok(job);
+            }
         }
+
         let folder = self.job_path();
         let model = model_hash(self);
         self.pin_network()?;
@@ -147,9 +149,11 @@ impl Project {
         if let Some(start) = self.given(afresh).init {
             fs::copy(&start, folder.join(START)).map_err(failed(&folder))?;
         }
+
         let version = env!("CARGO_PKG_VERSION").to_owned();
         let examples = Examples::of(self);
-        let quick_results = tunes.then(|| self.quick_results()).flatten().unwrap_or_default();
+        let quick_results =
+            if tunes { self.quick_results().unwrap_or_default() } else { BTreeMap::new() };
         let note = Note {
             version,
             examples,
@@ -169,7 +173,8 @@ impl Project {
     pub(in crate::project) fn forget_job(&self) -> Result<(), ProjectError> {
         let folder = self.job_path();
         if let Some(tuning) = self.latest_job().and_then(|job| job.run_with_baseline()) {
-            forget_cached_models(Env::process(), &[tuning], &kept_runs(Env::process()));
+            let env = Env::process();
+            forget_cached_models(env, &[tuning], &kept_runs(env));
         }
         // Without its note, the rest is never used.
         let _ = fs::remove_file(folder.join(NOTE));
@@ -202,7 +207,8 @@ impl TrainingJob {
     }
 
     pub(crate) fn given(&self) -> RunConfig {
-        let init = Some(self.folder.join(START)).filter(|start| start.exists());
+        let start = self.folder.join(START);
+        let init = start.exists().then_some(start);
         let mut given = RunConfig { init, ..self.project.given(true) };
         if given.init.is_some() {
             given.settings.features = None;
@@ -210,7 +216,9 @@ impl TrainingJob {
         if self.note.tunes {
             given.settings = Spec::builder().tune(true);
         }
-        self.federation().into_iter().for_each(|federation| federation.apply(&mut given));
+        if let Some(federation) = self.federation() {
+            federation.apply(&mut given);
+        }
         given
     }
 
@@ -224,7 +232,10 @@ impl TrainingJob {
 
     /// If this is a tuning, the accuracy of the quick model before it, on the photos that the tuned one is judged on.
     pub(crate) fn quick_accuracy(&self) -> Option<f64> {
-        let quick = Some(&self.note.quick_results).filter(|results| !results.is_empty())?;
+        let quick = &self.note.quick_results;
+        if quick.is_empty() {
+            return None;
+        }
         let photos = self.project.reviewed_photos().filter(|photos| !photos.is_empty())?;
         let results: Vec<bool> =
             photos.iter().map(|photo| quick.get(photo).copied()).collect::<Option<_>>()?;
@@ -242,25 +253,28 @@ impl TrainingJob {
 
     /// Lets a node serve the store without the secret that it had, after the owner has removed the lock.
     pub(crate) fn unlock(&self) {
-        let runs = fs::read_dir(self.store().join("runs")).into_iter().flatten().flatten();
-        // If the marker stays, the node refuses to start and names it.
-        runs.for_each(|run| drop(fs::remove_file(run.path().join("needs-secret"))));
+        for run in fs::read_dir(self.store().join("runs")).into_iter().flatten().flatten() {
+            // If the marker stays, the node refuses to start and names it.
+            drop(fs::remove_file(run.path().join("needs-secret")));
+        }
     }
 
     /// Makes the result the project's model. `rescued` is where the training put it if it could not write [`TrainingJob::out`].
     pub(crate) fn finish(&mut self, rescued: Option<&Path>) -> Result<(), ProjectError> {
         let out = self.out();
-        let file = rescued.filter(|_| !out.exists()).unwrap_or(&out);
+        let file = if out.exists() { &out } else { rescued.unwrap_or(&out) };
         if !file.exists() {
             return refused(
                 "the model could not be saved; check that the disk has room, and train again",
             );
         }
+
         let model = Model::load(file)?;
         self.project.adopt(&model, self.note.examples.clone()).or_else(|error| {
             let file = shown_path(&std::path::absolute(file).unwrap_or_else(|_| file.to_owned()));
             refused(format!("{error}; until you train again, the model is in {file}"))
         })?;
+
         env!("CARGO_PKG_VERSION").clone_into(&mut self.note.version);
         self.note.model = Some(model.hash().to_string());
         self.note.is_finished = true;

@@ -24,7 +24,13 @@ use super::{
     error::{ProjectError, failed, refused},
     folder::Project,
 };
-use crate::{data::Reading, env::Env, model::Model, train::pipeline};
+use crate::{
+    data::{Data, Reading},
+    env::Env,
+    model::Model,
+    spec::Spec,
+    train::pipeline,
+};
 
 const FILE: &str = "trained.json";
 
@@ -91,13 +97,15 @@ impl Trained {
 impl Record {
     /// Training names each label after its class's folder.
     fn new(model: &Model, examples: Examples, marks: &[Mark]) -> Self {
-        let id = |name: String| {
-            let mark = marks.iter().find(|mark| mark.folder == name).or_else(|| find(marks, &name));
-            mark.map_or_else(|| format!("//{name}"), |mark| mark.id.clone())
-        };
         let form = &model.spec.form;
-        let names = form.table.is_empty().then(|| form.names(model.spec.network.classes));
-        let labels = names.into_iter().flatten().map(id).collect();
+        let mut labels = Vec::new();
+        if form.table.is_empty() {
+            for name in form.names(model.spec.network.classes) {
+                let mark =
+                    marks.iter().find(|mark| mark.folder == name).or_else(|| find(marks, &name));
+                labels.push(mark.map_or_else(|| format!("//{name}"), |mark| mark.id.clone()));
+            }
+        }
         Self { model: model.hash().to_string(), labels, examples }
     }
 
@@ -146,10 +154,12 @@ impl Project {
         if !self.model_path().exists() {
             return refused("this project has no model yet; train it first");
         }
+
         let mut model = Model::load(&self.model_path())?;
         let marks = self.marks();
         let file = fs::read(self.path().join(FILE)).unwrap_or_default();
         let kept = serde_json::from_slice::<Record>(&file).ok();
+
         // A folder that cannot be written still has a model, so both writes may fail.
         let record =
             kept.filter(|record| record.model == model.hash().to_string()).unwrap_or_else(|| {
@@ -177,18 +187,22 @@ impl Project {
         format!("{:?}", (self.path(), hash, written, self.marks()))
     }
 
+    /// Reads its data as the run of `spec` did.
+    pub(super) fn read_for(&self, spec: &Spec) -> Result<Data, ProjectError> {
+        Ok(pipeline::read_for(
+            Env::process(),
+            spec,
+            &self.source(),
+            Reading::default(),
+            &mut |_: &_| (),
+        )?)
+    }
+
     /// For a model that another command wrote: the present examples, as far as the model does not rule them out.
     fn presumed_examples(&self, model: &Model) -> Examples {
         let spec = &model.spec;
         let fits = if self.has_table() {
-            let data = pipeline::read_for(
-                Env::process(),
-                spec,
-                &self.source(),
-                Reading::default(),
-                &mut |_: &_| (),
-            );
-            data.is_ok_and(|data| data.has_id(&spec.data))
+            self.read_for(spec).is_ok_and(|data| data.has_id(&spec.data))
         } else {
             // Reading the photos would take too long, so only names are compared.
             let names = spec.form.names(spec.network.classes);

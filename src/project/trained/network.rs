@@ -30,12 +30,12 @@ impl NetworkChoice {
 }
 
 impl Project {
-    /// `None` where the choice has no effect.
+    /// The pretrained network that it uses; `None` where the choice has no effect.
     pub(crate) fn network(&self) -> Option<NetworkChoice> {
         self.network_with(self.model().ok().as_ref())
     }
 
-    /// The same for a caller that has loaded its model.
+    /// [`Project::network`] for a caller that has loaded the model.
     pub(crate) fn network_with(&self, model: Option<&Model>) -> Option<NetworkChoice> {
         let uses_features = match self.inputs() {
             Some(inputs) => inputs == Inputs::Features,
@@ -77,8 +77,10 @@ impl Project {
     /// A training reads only the settings, so they must name the network that the page shows.
     pub(super) fn pin_network(&self) -> Result<(), ProjectError> {
         let stored = NetworkChoice::for_folder(&self.photos_path());
-        let other = self.network().filter(|shown| *shown != stored);
-        other.map_or(Ok(()), |shown| self.save_network(shown))
+        match self.network() {
+            Some(shown) if shown != stored => self.save_network(shown),
+            _ => Ok(()),
+        }
     }
 
     fn save_network(&self, network: NetworkChoice) -> Result<(), ProjectError> {
@@ -101,15 +103,12 @@ impl Project {
     }
 }
 
-// FOLDED: Whether a project of pictures trains on features or on pixels.
-
 impl Project {
-    /// `None` leaves it to the pictures. Photos that stayed on other machines have only features.
+    /// Whether it trains on features or on pixels; `None` leaves that to the pictures.
+    /// Photos that stayed on other machines have only features.
     pub(crate) fn inputs(&self) -> Option<Inputs> {
-        self.settings()
-            .ok()?
-            .inputs
-            .filter(|_| !self.has_table() && Pooled::find(&self.source()).is_none())
+        let inputs = self.settings().ok()?.inputs?;
+        (!self.has_table() && Pooled::find(&self.source()).is_none()).then_some(inputs)
     }
 
     pub(crate) fn set_inputs(&self, inputs: Option<Inputs>) -> Result<(), ProjectError> {
@@ -120,8 +119,13 @@ impl Project {
     /// A model of the other kind is no starting point.
     pub(in crate::project) fn apply_inputs(&self, given: &mut RunConfig) {
         let Some(inputs) = self.inputs() else { return };
-        let reads_pixels = |model: Model| model.spec.form.frame().is_none();
-        given.init.take_if(|_| self.model().is_ok_and(reads_pixels) != (inputs == Inputs::Pixels));
+        if given.init.is_some() {
+            let reads_pixels = self.model().is_ok_and(|model| model.spec.form.frame().is_none());
+            if reads_pixels != (inputs == Inputs::Pixels) {
+                given.init = None;
+            }
+        }
+
         given.settings.features = match inputs {
             _ if given.init.is_some() => None,
             Inputs::Pixels => Some(Features::None),

@@ -3,6 +3,8 @@
 //! A project's steps are in its folder, and deleted projects are in the folder of projects.
 //!
 //! Rule: the note is written first, and files are only renamed, so a crash at any point loses none.
+//!
+//! Rule: nothing is overwritten. A project, class or photo whose name was taken meanwhile gets a number.
 
 pub(super) mod outside;
 
@@ -178,14 +180,14 @@ fn folders(env: &Env, owner: &Path) -> Vec<(u64, PathBuf)> {
 }
 
 fn steps(env: &Env, owner: &Path) -> Vec<Step> {
-    let read = |(id, folder): (u64, PathBuf)| {
+    let steps = folders(env, owner).into_iter().rev().filter_map(|(id, folder)| {
         let act = serde_json::from_slice(&fs::read(folder.join(NOTE)).ok()?).ok()?;
-        Some(Step { id, folder, act }).filter(Step::is_done)
-    };
-    folders(env, owner).into_iter().rev().filter_map(read).collect()
+        Some(Step { id, folder, act })
+    });
+    steps.filter(Step::is_done).collect()
 }
 
-/// Notes a step in `owner`, and then lets `change` do it. That receives the step's folder.
+/// Notes a step in `owner`, and then calls `change` with the step's folder.
 pub(super) fn record(
     env: &Env,
     owner: &Path,
@@ -215,9 +217,10 @@ impl Project {
     /// # Errors
     /// If the disk refuses.
     pub fn purge(&self) -> Result<(), ProjectError> {
+        let env = Env::process();
         self.forget_stale_job();
-        outside::forget_photos(Env::process(), &self.path().join(FOLDER));
-        folders(Env::process(), self.path()).iter().try_for_each(|(_, step)| discard(step))
+        outside::forget_photos(env, &self.path().join(FOLDER));
+        folders(env, self.path()).iter().try_for_each(|(_, step)| discard(step))
     }
 }
 
@@ -250,9 +253,6 @@ impl Projects {
         })
     }
 }
-
-// FOLDED: Takes a step back.
-// FOLDED: Rule: nothing is overwritten. A project, class or photo whose name was taken meanwhile gets a number.
 
 impl Projects {
     /// Brings back the project that one of [`Projects::steps`] deleted.
@@ -326,21 +326,19 @@ impl Project {
         id: &str,
         classes: &[Mark],
     ) -> Result<(), ProjectError> {
-        let folders =
-            classes.iter().enumerate().map(|(at, class)| (step.join(at.to_string()), class));
-        for (folder, class) in folders.filter(|(folder, _)| folder.exists()) {
-            self.restore_photos(&folder, &self.revived(class)?)?;
+        for (at, class) in classes.iter().enumerate() {
+            let folder = step.join(at.to_string());
+            if folder.exists() {
+                self.restore_photos(&folder, &self.revived(class)?)?;
+            }
         }
-        let mut files = listed(step, false);
+
         let to = self.contributors_path();
-        files.retain(|file| file.starts_with(id));
-        fs::create_dir_all(&to)
-            .and_then(|()| {
-                files
-                    .iter()
-                    .try_for_each(|file| atomic_file::rename(step.join(file), to.join(file)))
-            })
-            .map_err(failed(&to))
+        fs::create_dir_all(&to).map_err(failed(&to))?;
+        for file in listed(step, false).iter().filter(|file| file.starts_with(id)) {
+            atomic_file::rename(step.join(file), to.join(file)).map_err(failed(&to))?;
+        }
+        Ok(())
     }
 
     fn restore_photos(&self, step: &Path, class: &Mark) -> Result<(), ProjectError> {

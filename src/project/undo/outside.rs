@@ -62,7 +62,9 @@ fn hashes(folder: &Path) -> BTreeSet<FileHash> {
                 Ok(kind) if kind.is_file() => {
                     let read = File::open(entry.path())
                         .and_then(|mut file| io::copy(&mut file, &mut hasher));
-                    all.extend(read.ok().map(|_| *hasher.finalize().as_bytes()));
+                    if read.is_ok() {
+                        all.insert(*hasher.finalize().as_bytes());
+                    }
                 }
                 _ => {}
             }
@@ -96,17 +98,16 @@ fn owner(run: &KeptRun, projects: &Path) -> Option<String> {
 }
 
 impl Project {
-    /// Those of `runs` that were trained on its files.
+    /// The `runs` that were trained on its files.
     pub(crate) fn own_runs<'a>(&self, runs: &'a [KeptRun]) -> Vec<&'a KeptRun> {
         let data = self.model().ok().map(|model| model.spec.data);
-        let is_own = |run: &&KeptRun| {
+        let own = runs.iter().filter(|run| {
+            let Some(name) = owner(run, self.root()) else { return false };
             // The folder may have been renamed since.
-            owner(run, self.root()).is_some_and(|name| {
-                name == self.name()
-                    || !self.root().join(name).exists() && data.as_ref() == Some(&run.spec.data)
-            })
-        };
-        runs.iter().filter(is_own).collect()
+            name == self.name()
+                || (!self.root().join(name).exists() && data.as_ref() == Some(&run.spec.data))
+        });
+        own.collect()
     }
 
     /// Tells its runs where their data lie after a rename.
@@ -125,13 +126,13 @@ impl Project {
 
     /// Empties the caches of its text encoders, because nothing tells which records came from its earlier tables.
     fn forget_texts(&self, specs: &[Spec]) {
+        let env = Env::process();
         let current = self.text_encoding().map(|(encoder, _)| encoder);
         let used = specs.iter().filter_map(|spec| spec.form.text_encoder());
         for encoder in used.chain(&current) {
-            for cache in [
-                FeatureCache::of_own(Env::process(), encoder),
-                FeatureCache::of_helpers(Env::process(), encoder),
-            ] {
+            for cache in
+                [FeatureCache::of_own(env, encoder), FeatureCache::of_helpers(env, encoder)]
+            {
                 // `ffp2p forget` finds it too.
                 drop(cache.and_then(|mut cache| cache.clear()));
             }
@@ -139,13 +140,15 @@ impl Project {
     }
 
     pub(super) fn forget_runs_and_caches(&self) -> Result<(), ProjectError> {
-        let state = StateDir::of(Env::process()).ok();
+        let env = Env::process();
+        let state = StateDir::of(env).ok();
         let all = state.as_ref().map(StateDir::runs).unwrap_or_default();
         let runs = self.own_runs(&all);
         if let Some(run) = runs.iter().find(|run| run.in_use) {
             let id = run.id().short();
             return refused(format!("run {id} of this project is in use; stop its process first"));
         }
+
         self.forget_job()?;
         let specs = runs.iter().map(|run| run.spec.clone());
         let specs: Vec<_> = specs.chain(self.model().ok().map(|model| model.spec)).collect();
@@ -153,13 +156,16 @@ impl Project {
             let removed = state.as_ref().map_or(Ok(()), |state| state.remove(run));
             removed.or_else(|error| refused(error.to_string()))?;
         }
+
         let remaining = state.as_ref().map(StateDir::runs).unwrap_or_default();
-        forget_cached_models(Env::process(), &specs, &remaining);
-        forget_photos(Env::process(), self.path());
+        forget_cached_models(env, &specs, &remaining);
+        forget_photos(env, self.path());
         self.forget_texts(&specs);
         let sets: Vec<_> = specs.into_iter().map(|spec| spec.data).collect();
-        sets.iter().for_each(|id| seen::forget(Env::process(), id));
-        forget_sets(Env::process(), &BTreeSet::new(), &sets);
+        for id in &sets {
+            seen::forget(env, id);
+        }
+        forget_sets(env, &BTreeSet::new(), &sets);
         Ok(())
     }
 }
