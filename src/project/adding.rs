@@ -17,10 +17,10 @@ use tempfile::TempDir;
 
 use super::{
     classes::{MAX_CLASSES, Mark, SPLITS, find},
+    content::thumbnail_of,
     error::{ProjectError, failed, refused},
     folder::Project,
     names::{class_name, class_of_folder, visible},
-    photos::thumbnail_of,
 };
 use crate::{
     data::{
@@ -210,6 +210,48 @@ impl Project {
             .flatten()
             .all(|entry| entry.file_name().as_encoded_bytes().starts_with(b"."))
     }
+
+    /// Moves the photos and their thumbnails out of `staged`, and notes each new file in `moved`.
+    fn move_in(
+        &self,
+        staged: &Path,
+        photos: &[Destination],
+        folders: &BTreeMap<&String, String>,
+        moved: &mut Vec<PathBuf>,
+    ) -> Result<(), ProjectError> {
+        for (number, Destination { split, class, name }) in photos.iter().enumerate() {
+            let photo = self.class_path(split, &folders[class]).join(name);
+            for (from, to) in [(".small", self.thumbnail_path(name)), ("", photo)] {
+                let folder = atomic_file::folder_of(&to);
+                fs::create_dir_all(folder)
+                    .and_then(|()| {
+                        atomic_file::rename(staged.join(from).join(number.to_string()), &to)
+                    })
+                    .map_err(failed(folder))?;
+                moved.push(to);
+            }
+        }
+        Ok(())
+    }
+
+    /// Undoes a part of an upload, as far as the disk allows. `before` are the classes that there were.
+    fn take_back(&self, moved: &[PathBuf], before: &[Mark]) {
+        for file in moved {
+            drop(fs::remove_file(file));
+        }
+
+        let now = self.marks();
+        for class in &now {
+            if !before.contains(class) && self.files(&class.folder).is_empty() {
+                for split in SPLITS {
+                    drop(fs::remove_dir_all(self.class_path(split, &class.folder)));
+                }
+            }
+        }
+        for lost in before.iter().filter(|class| !now.contains(class)) {
+            drop(self.write_mark(&lost.folder, lost));
+        }
+    }
 }
 
 impl<'a> Incoming<'a> {
@@ -361,49 +403,5 @@ impl<'a> Incoming<'a> {
             });
         entered.inspect_err(|_| project.take_back(&moved, &before))?;
         Ok(Added { photos: self.accepted.len(), remarks })
-    }
-}
-
-impl Project {
-    /// Moves the photos and their thumbnails out of `staged`, and notes each new file in `moved`.
-    fn move_in(
-        &self,
-        staged: &Path,
-        photos: &[Destination],
-        folders: &BTreeMap<&String, String>,
-        moved: &mut Vec<PathBuf>,
-    ) -> Result<(), ProjectError> {
-        for (number, Destination { split, class, name }) in photos.iter().enumerate() {
-            let photo = self.class_path(split, &folders[class]).join(name);
-            for (from, to) in [(".small", self.thumbnail_path(name)), ("", photo)] {
-                let folder = atomic_file::folder_of(&to);
-                fs::create_dir_all(folder)
-                    .and_then(|()| {
-                        atomic_file::rename(staged.join(from).join(number.to_string()), &to)
-                    })
-                    .map_err(failed(folder))?;
-                moved.push(to);
-            }
-        }
-        Ok(())
-    }
-
-    /// Undoes a part of an upload, as far as the disk allows. `before` are the classes that there were.
-    fn take_back(&self, moved: &[PathBuf], before: &[Mark]) {
-        for file in moved {
-            drop(fs::remove_file(file));
-        }
-
-        let now = self.marks();
-        for class in &now {
-            if !before.contains(class) && self.files(&class.folder).is_empty() {
-                for split in SPLITS {
-                    drop(fs::remove_dir_all(self.class_path(split, &class.folder)));
-                }
-            }
-        }
-        for lost in before.iter().filter(|class| !now.contains(class)) {
-            drop(self.write_mark(&lost.folder, lost));
-        }
     }
 }

@@ -12,31 +12,29 @@
 
 mod adding;
 mod classes;
+mod content;
 mod contributors;
 mod error;
-mod estimate;
 mod example;
 mod folder;
 mod names;
-mod photos;
+mod plan;
 mod review;
-mod table;
 #[cfg(test)]
 mod tests;
 mod trained;
 mod undo;
-mod zipping;
 
 pub(crate) use adding::is_table;
 pub use adding::{Added, MAX_PHOTOS};
 pub use classes::Class;
-pub(crate) use contributors::{Contributor, Kind, Room, host_class_ids, scores::RoomScores};
+pub use content::Table;
+pub(crate) use content::write_zip;
+pub(crate) use contributors::{Contributor, Kind, Room, RoomScores, host_class_ids};
 pub use error::ProjectError;
 pub(crate) use folder::Inputs;
 pub use folder::{Project, Projects};
 pub use review::Guess;
-pub use table::Table;
 pub use trained::Trained;
 pub(crate) use trained::{Examples, Init, TrainingJob};
 pub use undo::{MAX_UNDO_STEPS, Step, UNDO_DAYS};
-pub(crate) use zipping::write_zip;

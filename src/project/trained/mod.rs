@@ -3,9 +3,7 @@
 //! Rule: the model's labels follow the names of the classes. Any other change shows in [`Trained::is_changed`].
 
 mod examples;
-mod federation;
 mod job;
-mod network;
 #[cfg(test)]
 mod tests;
 

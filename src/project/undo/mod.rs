@@ -1,21 +1,22 @@
 //! Undo: each deletion or move leaves a step, a folder with a note and with what was deleted.
 //!
-//! A project's steps are in its folder, and deleted projects are in the folder of projects.
+//! A project's steps are in its folder, and deleted projects are in the folder of projects. What is deleted for
+//! good also goes from the state folder and from the caches.
 //!
 //! Rule: the note is written first, and files are only renamed, so a crash at any point loses none.
 //!
 //! Rule: nothing is overwritten. A project, class or photo whose name was taken meanwhile gets a number.
 
-pub(super) mod outside;
-
 use std::{
     collections::BTreeSet,
-    fs, io,
-    path::{Path, PathBuf},
+    fs::{self, File},
+    io,
+    path::{MAIN_SEPARATOR, Path, PathBuf},
     time::Duration,
 };
 
 use ffp2p_files::atomic_file;
+use ffp2p_proto::Hash;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -25,12 +26,21 @@ use super::{
     names::{listed, numbered},
 };
 use crate::{
-    data::Task,
+    backbone,
+    cache::{
+        decoded::forget_sets,
+        features::FeatureCache,
+        models::{model_path, remove_if_ours},
+        previews::PreviewCache,
+        seen,
+    },
+    data::{FileHash, Task},
     env::Env,
+    model::{Model, baseline_names},
+    spec::Spec,
+    store::{KeptRun, Origin, StateDir},
     text::{folded, shown},
 };
-
-pub(super) use self::outside::forget_files;
 
 /// The steps that a project keeps, and the deleted projects that are kept. A further one replaces the oldest.
 pub const MAX_UNDO_STEPS: usize = 200;
@@ -153,7 +163,7 @@ fn age(id: u64) -> Duration {
 
 /// Deletes a step, and the cached features and copies of its photos.
 fn purge(env: &Env, step: &Path) -> Result<(), ProjectError> {
-    outside::forget_photos(env, step);
+    forget_photos(env, step);
     discard(step)
 }
 
@@ -205,25 +215,6 @@ pub(super) fn record(
     Ok(())
 }
 
-impl Project {
-    /// What can be undone in it, the latest first.
-    #[must_use]
-    pub fn steps(&self) -> Vec<Step> {
-        steps(Env::process(), self.path())
-    }
-
-    /// Deletes for good all that it keeps for undo.
-    ///
-    /// # Errors
-    /// If the disk refuses.
-    pub fn purge(&self) -> Result<(), ProjectError> {
-        let env = Env::process();
-        self.forget_stale_job();
-        outside::forget_photos(env, &self.path().join(FOLDER));
-        folders(env, self.path()).iter().try_for_each(|(_, step)| discard(step))
-    }
-}
-
 impl Projects {
     /// The deleted projects that can be brought back, the latest first.
     #[must_use]
@@ -252,9 +243,7 @@ impl Projects {
             atomic_file::rename(project.path(), step.join(CONTENT))
         })
     }
-}
 
-impl Projects {
     /// Brings back the project that one of [`Projects::steps`] deleted.
     ///
     /// # Errors
@@ -271,7 +260,92 @@ impl Projects {
     }
 }
 
+/// Removes the initial and quick models of these runs from the cache, unless one of the `remaining` runs needs them.
+pub(super) fn forget_cached_models(env: &Env, specs: &[Spec], remaining: &[KeptRun]) {
+    let start = |spec: &Spec| Some(spec.start.as_ref()?.blob()?.hash);
+    let path = |name: Hash| model_path(env, &name.to_string()).ok();
+    let needed: Vec<_> = remaining
+        .iter()
+        .flat_map(|run| baseline_names(&run.spec).chain(start(&run.spec)))
+        .collect();
+    // A tuning may start from the pretrained network, which is no model of this project.
+    let starts = specs
+        .iter()
+        .filter_map(start)
+        .filter(|name| path(*name).is_some_and(|path| Model::load(&path).is_ok()));
+    for name in
+        specs.iter().flat_map(baseline_names).chain(starts).filter(|name| !needed.contains(name))
+    {
+        // It is only a copy, and `ffp2p forget` finds it too.
+        drop(path(name).as_deref().map(remove_if_ours));
+    }
+}
+
+/// The hashes of all files below a folder.
+fn hashes(folder: &Path) -> BTreeSet<FileHash> {
+    let mut open = vec![folder.to_owned()];
+    let mut all = BTreeSet::new();
+    while let Some(folder) = open.pop() {
+        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+            let mut hasher = blake3::Hasher::new();
+            match entry.file_type() {
+                Ok(kind) if kind.is_dir() => open.push(entry.path()),
+                Ok(kind) if kind.is_file() => {
+                    let read = File::open(entry.path())
+                        .and_then(|mut file| io::copy(&mut file, &mut hasher));
+                    if read.is_ok() {
+                        all.insert(*hasher.finalize().as_bytes());
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+    all
+}
+
+/// Removes the features and the decoded copies of the photos below a folder from the caches.
+fn forget_photos(env: &Env, folder: &Path) {
+    forget_files(env, &hashes(folder));
+}
+
+pub(super) fn forget_files(env: &Env, photos: &BTreeSet<FileHash>) {
+    if !photos.is_empty() {
+        backbone::forget_photos(env, photos);
+        forget_sets(env, photos, &[]);
+        PreviewCache::forget(env, photos);
+    }
+}
+
+/// The name of the project in `projects` whose files a run was trained on.
+fn owner(run: &KeptRun, projects: &Path) -> Option<String> {
+    let flags =
+        run.stores.iter().flat_map(|store| Origin::all(store)).filter_map(|origin| origin.flags);
+    let data = run.data().or_else(|| flags.flatten().skip_while(|flag| flag != "--data").nth(1))?;
+    let (_, path) = data.split_once(':')?;
+    let projects = std::path::absolute(projects).ok()?;
+    let within = path.strip_prefix(projects.to_str()?)?.strip_prefix(MAIN_SEPARATOR)?;
+    within.split(MAIN_SEPARATOR).next().map(str::to_owned)
+}
+
 impl Project {
+    /// What can be undone in it, the latest first.
+    #[must_use]
+    pub fn steps(&self) -> Vec<Step> {
+        steps(Env::process(), self.path())
+    }
+
+    /// Deletes for good all that it keeps for undo.
+    ///
+    /// # Errors
+    /// If the disk refuses.
+    pub fn purge(&self) -> Result<(), ProjectError> {
+        let env = Env::process();
+        self.forget_stale_job();
+        forget_photos(env, &self.path().join(FOLDER));
+        folders(env, self.path()).iter().try_for_each(|(_, step)| discard(step))
+    }
+
     /// Takes the latest of [`Project::steps`] back, and returns it.
     ///
     /// # Errors
@@ -365,6 +439,77 @@ impl Project {
                 taken.insert(folded(&name));
             }
         }
+        Ok(())
+    }
+
+    /// The `runs` that were trained on its files.
+    pub(crate) fn own_runs<'a>(&self, runs: &'a [KeptRun]) -> Vec<&'a KeptRun> {
+        let data = self.model().ok().map(|model| model.spec.data);
+        let own = runs.iter().filter(|run| {
+            let Some(name) = owner(run, self.root()) else { return false };
+            // The folder may have been renamed since.
+            name == self.name()
+                || (!self.root().join(name).exists() && data.as_ref() == Some(&run.spec.data))
+        });
+        own.collect()
+    }
+
+    /// Tells its runs where their data lie after a rename.
+    pub(super) fn hand_runs_to(&self, renamed: &Self) {
+        let (Ok(state), Some(source)) = (StateDir::of(Env::process()), renamed.source().anywhere())
+        else {
+            return;
+        };
+        let runs = state.runs();
+        for run in runs.iter().filter(|run| owner(run, self.root()).as_deref() == Some(self.name()))
+        {
+            // `own_runs` still knows the latest ones by their data.
+            drop(state.note_data(&run.spec, &source));
+        }
+    }
+
+    /// Empties the caches of its text encoders, because nothing tells which records came from its earlier tables.
+    fn forget_texts(&self, specs: &[Spec]) {
+        let env = Env::process();
+        let current = self.text_encoding().map(|(encoder, _)| encoder);
+        let used = specs.iter().filter_map(|spec| spec.form.text_encoder());
+        for encoder in used.chain(&current) {
+            for cache in
+                [FeatureCache::of_own(env, encoder), FeatureCache::of_helpers(env, encoder)]
+            {
+                // `ffp2p forget` finds it too.
+                drop(cache.and_then(|mut cache| cache.clear()));
+            }
+        }
+    }
+
+    fn forget_runs_and_caches(&self) -> Result<(), ProjectError> {
+        let env = Env::process();
+        let state = StateDir::of(env).ok();
+        let all = state.as_ref().map(StateDir::runs).unwrap_or_default();
+        let runs = self.own_runs(&all);
+        if let Some(run) = runs.iter().find(|run| run.in_use) {
+            let id = run.id().short();
+            return refused(format!("run {id} of this project is in use; stop its process first"));
+        }
+
+        self.forget_job()?;
+        let specs = runs.iter().map(|run| run.spec.clone());
+        let specs: Vec<_> = specs.chain(self.model().ok().map(|model| model.spec)).collect();
+        for run in runs {
+            let removed = state.as_ref().map_or(Ok(()), |state| state.remove(run));
+            removed.or_else(|error| refused(error.to_string()))?;
+        }
+
+        let remaining = state.as_ref().map(StateDir::runs).unwrap_or_default();
+        forget_cached_models(env, &specs, &remaining);
+        forget_photos(env, self.path());
+        self.forget_texts(&specs);
+        let sets: Vec<_> = specs.into_iter().map(|spec| spec.data).collect();
+        for id in &sets {
+            seen::forget(env, id);
+        }
+        forget_sets(env, &BTreeSet::new(), &sets);
         Ok(())
     }
 }

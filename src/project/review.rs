@@ -3,8 +3,6 @@
 //! A model agrees with the labels that it was trained on, right or wrong. So each training photo is judged by a model
 //! that has not seen it (cross-validation). That takes seconds on features; on pixels, only test photos are judged.
 
-mod cross_validation;
-
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
@@ -13,17 +11,19 @@ use std::{
 use ffp2p_files::atomic_file;
 use serde::{Deserialize, Serialize};
 
-use self::cross_validation::{Answer, Judged};
 use super::{
     error::{ProjectError, failed, refused},
     folder::Project,
+    names::contributor_of,
     trained::Trained,
 };
 use crate::{
-    data::FileHash,
+    data::{Data, FileHash, folds},
     env::Env,
     events::{EventSink, Stage, progress::Progress},
-    model::{Explanation, Model},
+    model::{Explanation, Model, Prediction},
+    spec::SampleForm,
+    train::pipeline::cross_validation::{CrossValidation, judge_folds},
 };
 
 const REVIEW_FILE: &str = "review.json";
@@ -60,6 +60,119 @@ struct Review {
     /// Why its accuracy may still be too high.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     warning: Option<String>,
+}
+
+/// The score of each training, so that a user sees whether a change has helped.
+const HISTORY_FILE: &str = "history.json";
+
+/// A further entry replaces the oldest.
+const MAX_TRAININGS: usize = 50;
+
+/// The review of one model.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct PastScore {
+    /// The hash of the model.
+    pub(crate) model: String,
+    /// The photos that it got right, and all that were judged.
+    pub(crate) right: usize,
+    pub(crate) of: usize,
+}
+
+impl PastScore {
+    pub(crate) fn percent(&self) -> f64 {
+        100.0 * self.right as f64 / self.of.max(1) as f64
+    }
+}
+
+/// With fewer contributors, leaving one out leaves too little to learn from.
+const MIN_FOR_UNSEEN: usize = 3;
+/// Models that are trained without some contributors, at most. With more contributors, each leaves several out.
+const MAX_FOLDS: usize = 6;
+
+/// The class that a model sees in a photo.
+#[derive(Clone)]
+struct Answer {
+    class_id: String,
+    probability: f32,
+}
+
+fn answer(ids: &[String], prediction: &Prediction) -> Answer {
+    let class_id = ids.get(prediction.label).cloned().unwrap_or_default();
+    Answer { class_id, probability: prediction.confidence() }
+}
+
+#[derive(Default)]
+struct Judged {
+    answers: BTreeMap<FileHash, Answer>,
+    warning: Option<String>,
+}
+
+/// The model and the data each have their own order of class ids.
+fn cross_validate(
+    env: &Env,
+    model: &Model,
+    model_ids: &[String],
+    data: &Data,
+    data_ids: &[String],
+    sink: &mut dyn EventSink,
+) -> Result<Judged, ProjectError> {
+    let pool = env.pool();
+    let (_, test_files) = data.files().split_at(data.train_split().count());
+    if !SampleForm::of(data).has_samples_of(&model.spec.form) {
+        return refused("the photos have another size than the model's; train again");
+    }
+
+    let answers = model.test_probabilities(env, data, &pool)?;
+    let mut all: BTreeMap<_, _> = test_files
+        .iter()
+        .zip(answers.rows())
+        .map(|(file, row)| (*file, answer(model_ids, &model.prediction(row.to_vec()))))
+        .collect();
+
+    let mut warning = data.fold_warning().map(ToString::to_string);
+    if let Some(found) = CrossValidation::new(data) {
+        for fold in judge_folds::<ProjectError>(env, &found.data, &found.folds, sink) {
+            all.extend(
+                fold?.iter().map(|judged| (judged.file, answer(data_ids, &judged.prediction))),
+            );
+        }
+        warning = warning.or(found.warning);
+    }
+    Ok(Judged { answers: all, warning })
+}
+
+/// Whether each photo is recognised by a model that saw none of its contributor's. `photos` has their names and hashes.
+fn leave_contributors_out(
+    env: &Env,
+    data: &Data,
+    photos: &[(String, FileHash)],
+    sink: &mut dyn EventSink,
+) -> BTreeMap<String, bool> {
+    let owners: BTreeSet<_> = photos.iter().map(|(name, _)| contributor_of(name)).collect();
+    if owners.len() < MIN_FOR_UNSEEN || data.backbone().is_none() {
+        return BTreeMap::new();
+    }
+
+    let numbers: BTreeMap<_, u32> = owners.into_iter().zip(0..).collect();
+    let owner_of: BTreeMap<_, _> =
+        photos.iter().map(|(name, file)| (file, numbers[&contributor_of(name)])).collect();
+    let data = data.with_all_for_training();
+    let groups: Vec<u32> =
+        data.files().iter().map(|file| owner_of.get(file).copied().unwrap_or(0)).collect();
+
+    let mut is_right = BTreeMap::new();
+    for fold in judge_folds::<ProjectError>(
+        env,
+        &data,
+        &Vec::from_iter(folds(data.train_split().labels(), &groups, MAX_FOLDS)),
+        sink,
+    ) {
+        // The others may have too few photos to learn from; this contributor then gets no figure.
+        for judged in fold.unwrap_or_default() {
+            is_right.insert(judged.file, judged.prediction.label == judged.label);
+        }
+    }
+    photos.iter().filter_map(|(name, file)| Some((name.clone(), *is_right.get(file)?))).collect()
 }
 
 impl Project {
@@ -210,17 +323,15 @@ impl Project {
             ids.push(mark.map(|mark| mark.id.clone()).unwrap_or_default());
         }
 
-        let Judged { answers, warning } = progress.with_sink(|sink| {
-            cross_validation::cross_validate(env, model, trained.class_ids(), &data, &ids, sink)
-        })?;
+        let Judged { answers, warning } = progress
+            .with_sink(|sink| cross_validate(env, model, trained.class_ids(), &data, &ids, sink))?;
         let photos = self.hashed_photos();
         let guesses = photos.iter().filter_map(|(name, file)| {
             let Answer { class_id: class, probability } = answers.get(file)?.clone();
             Some((name.clone(), Guess { class, probability, label: 0, truth: 0 }))
         });
         let guesses = guesses.collect();
-        let unseen = progress
-            .with_sink(|sink| cross_validation::leave_contributors_out(env, &data, &photos, sink));
+        let unseen = progress.with_sink(|sink| leave_contributors_out(env, &data, &photos, sink));
 
         let model = model.hash().to_string();
         let review = Review { model, guesses, unseen, keeps_groups: true, warning };
@@ -249,31 +360,7 @@ impl Project {
         // There may be none.
         let _ = fs::remove_file(self.path().join(REVIEW_FILE));
     }
-}
 
-/// The score of each training, so that a user sees whether a change has helped.
-const HISTORY_FILE: &str = "history.json";
-
-/// A further entry replaces the oldest.
-const MAX_TRAININGS: usize = 50;
-
-/// The review of one model.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-pub(crate) struct PastScore {
-    /// The hash of the model.
-    pub(crate) model: String,
-    /// The photos that it got right, and all that were judged.
-    pub(crate) right: usize,
-    pub(crate) of: usize,
-}
-
-impl PastScore {
-    pub(crate) fn percent(&self) -> f64 {
-        100.0 * self.right as f64 / self.of.max(1) as f64
-    }
-}
-
-impl Project {
     /// The scores of its trainings, the oldest first.
     pub(crate) fn history(&self) -> Vec<PastScore> {
         serde_json::from_slice(&fs::read(self.path().join(HISTORY_FILE)).unwrap_or_default())
