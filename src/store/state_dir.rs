@@ -100,11 +100,10 @@ impl KeptRun {
     /// Whether any of its stores belongs to a node rather than to local training.
     #[must_use]
     pub fn has_nodes(&self) -> bool {
-        let is_node = |store: &PathBuf| {
-            let name = store.file_name().and_then(|name| name.to_str());
-            name.is_some_and(|name| name.starts_with(NODE))
-        };
-        self.stores.iter().any(is_node)
+        self.stores
+            .iter()
+            .filter_map(|store| store.file_name()?.to_str())
+            .any(|name| name.starts_with(NODE))
     }
 
     /// When a process last started on it or stored a checkpoint.
@@ -121,7 +120,8 @@ impl KeptRun {
     /// The file with its events, if there is one.
     #[must_use]
     pub fn log(&self) -> Option<PathBuf> {
-        Some(self.folder.join(LOG)).filter(|log| log.is_file())
+        let log = self.folder.join(LOG);
+        log.is_file().then_some(log)
     }
 
     /// The source of its data set, if that is local files.
@@ -225,6 +225,7 @@ impl StateDir {
             StoreUser::Node => NODE,
             StoreUser::Train => "train",
         };
+
         let _run_lock = lock_run(&run);
         let mut stores: Vec<_> =
             (1..=MAX_STORES).map(|number| run.join(format!("{name}-{number}"))).collect();
@@ -257,18 +258,19 @@ impl StateDir {
 
     /// The run folders that are missing from `runs`.
     pub(crate) fn unreadable(&self, runs: &[KeptRun]) -> Vec<PathBuf> {
-        let is_run = |folder: &PathBuf| {
+        let mut unreadable = folders(&self.0);
+        unreadable.retain(|folder| {
             let name = folder.file_name().unwrap_or_default().to_string_lossy();
-            owned_files::runs(&name, folder).is_some()
-        };
-        let is_read = |folder: &PathBuf| runs.iter().any(|run| run.folder == *folder);
-        // A removed run leaves its folder behind if the user has put files there.
-        let is_removed = |folder: &PathBuf| {
+            if owned_files::runs(&name, folder).is_none()
+                || runs.iter().any(|run| run.folder == *folder)
+            {
+                return false;
+            }
+            // A removed run leaves its folder behind if the user has put files there.
             let files = OwnedFiles::find(folder, owned_files::run);
-            files.is_empty() && !files.foreign().is_empty()
-        };
-        let all = folders(&self.0).into_iter();
-        all.filter(|folder| is_run(folder) && !is_read(folder) && !is_removed(folder)).collect()
+            !files.is_empty() || files.foreign().is_empty()
+        });
+        unreadable
     }
 
     /// Deletes a run's folder, except for files in it that ffp2p did not write.
@@ -318,6 +320,7 @@ fn read(folder: &Path) -> Option<KeptRun> {
             all.extend(run.checkpoints.into_iter().flatten());
         }
     }
+
     let (spec, checkpoints) = found?;
     let latest = latest_steps(checkpoints);
     let shards = 0..spec.network.shards().len();

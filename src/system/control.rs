@@ -34,13 +34,13 @@ struct Flags {
 }
 
 impl JobControl {
-    /// One that is neither paused nor cancelled.
+    /// A control that is neither paused nor cancelled.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// One that follows this control, and can also be cancelled alone.
+    /// A control that follows this one, and can also be cancelled alone.
     pub(crate) fn child(&self) -> Self {
         Self(Arc::new(Flags { parent: Some(self.clone()), ..Flags::default() }))
     }

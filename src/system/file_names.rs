@@ -43,7 +43,7 @@ pub(crate) fn class_folder(name: &str) -> String {
     let mut folder = String::new();
     for (at, letter) in name.char_indices() {
         let bytes = &name.as_bytes()[at..at + letter.len_utf8()];
-        let is_odd = at == 0 && is_start_odd || at + bytes.len() == name.len() && is_end_odd;
+        let is_odd = (at == 0 && is_start_odd) || (at + bytes.len() == name.len() && is_end_odd);
         if is_odd || is_forbidden(letter) || escape_at(&name.as_bytes()[at..]).is_some() {
             folder.extend(bytes.iter().map(|byte| format!("%{byte:02X}")));
         } else {

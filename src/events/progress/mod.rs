@@ -45,9 +45,11 @@ impl<'a> Progress<'a> {
         self.env.check()?;
 
         let mut state = self.state.lock();
-        let is_recent =
-            |(latest, at): (Stage, Instant)| latest == stage && at.elapsed() < MIN_INTERVAL;
-        if done < of && state.latest.is_some_and(is_recent) {
+        if done < of
+            && let Some((latest, at)) = state.latest
+            && latest == stage
+            && at.elapsed() < MIN_INTERVAL
+        {
             return Ok(());
         }
         state.latest = Some((stage, Instant::now()));
@@ -70,7 +72,7 @@ impl<'a> Progress<'a> {
         Ok(move |done, of| self.report(stage, done, of))
     }
 
-    /// As [`Progress::watch`], for work that cannot end early.
+    /// Begins a stage of a command that is never interrupted, and returns the callback for its counts.
     #[cfg(feature = "cli")]
     pub(crate) fn follow(&self, stage: Stage) -> impl FnMut(usize, usize) {
         _ = self.begin(stage);
@@ -89,9 +91,9 @@ impl<'a> Progress<'a> {
 impl Drop for Progress<'_> {
     /// Ends the last stage, unless it was cancelled or a run goes on with it.
     fn drop(&mut self) {
-        let latest = self.state.get_mut().latest.map(|(stage, _)| stage);
-        if let Some(stage) =
-            latest.filter(|stage| !stage.is_run() && !self.env.control().is_cancelled())
+        if let Some((stage, _)) = self.state.get_mut().latest
+            && !stage.is_run()
+            && !self.env.control().is_cancelled()
         {
             // A cancellation at this moment is found by the next check.
             _ = self.report(stage, 1, 1);

@@ -42,19 +42,23 @@ pub(crate) fn assemble(
     now: bool,
     which: Which,
 ) -> Result<Model, KeptError> {
-    stores.iter().for_each(|store| quick_model::restore(env, store, spec));
+    for store in stores {
+        quick_model::restore(env, store, spec);
+    }
     let has_quick = spec.baseline().is_some();
     if has_quick && which == Which::Quick {
         return Ok(Model::baseline_of(env, spec)?);
     }
+
     let mut found = assemble_once(env, spec, stores, now, which);
     for _ in 1..MAX_TRIES {
         if !now || !matches!(found, Err(KeptError::Model(ModelError::Missing { .. }))) {
             break;
         }
-        found = match has_quick && which == Which::Best {
-            true => Ok(Model::baseline_of(env, spec)?),
-            false => assemble_once(env, spec, stores, now, which),
+        found = if has_quick && which == Which::Best {
+            Ok(Model::baseline_of(env, spec)?)
+        } else {
+            assemble_once(env, spec, stores, now, which)
         };
     }
     found
@@ -81,22 +85,23 @@ fn assemble_once(
                 .push((checkpoint, blobs));
         }
     }
-    let at = |shard: ShardId, step: u64| {
+    let read_shard = |shard: ShardId, step: u64| {
         let mut copies = copies.get(&(step, shard))?.iter();
         copies.find_map(|(checkpoint, blobs)| {
             read_blob(blobs, checkpoint.blob.hash, checkpoint.blob.size).ok()?
         })
     };
-    let read_all = |step: u64| {
-        let shards = plan.model_shards().map(|shard| Some((shard, at(shard, step)?)));
-        Some((step, shards.collect::<Option<BTreeMap<_, _>>>()?))
-    };
+
     let mut steps = copies.keys().rev().filter(|(_, shard)| shard.0 == 0).map(|(step, _)| *step);
-    let (step, mut blobs) =
-        steps.find_map(read_all).unwrap_or((spec.network.steps, BTreeMap::new()));
+    let complete = steps.find_map(|step| {
+        let shards = plan.model_shards().map(|shard| Some((shard, read_shard(shard, step)?)));
+        Some((step, shards.collect::<Option<BTreeMap<_, _>>>()?))
+    });
+    let (step, mut blobs) = complete.unwrap_or((spec.network.steps, BTreeMap::new()));
     if step < spec.network.steps && !now {
         return Err(KeptError::Unfinished(unfinished_message(&[step], spec.network.steps)));
     }
+
     // The map removes replicas. Checkpoints of `train` name no node.
     let mut trained: BTreeMap<(ShardId, u64), NodeId> = BTreeMap::new();
     for (Checkpoint { shard, step, by, .. }, _) in copies.values().flatten() {
@@ -104,11 +109,15 @@ fn assemble_once(
             trained.insert((*shard, plan.chapter_ending(*step)), *by);
         }
     }
-    let span = |((shard, chapter), by)| Span { shard, first: chapter, last: chapter, by };
-    let provenance = trained.into_iter().map(span).collect();
+    let provenance = trained
+        .into_iter()
+        .map(|((shard, chapter), by)| Span { shard, first: chapter, last: chapter, by })
+        .collect();
+
     // If no step is complete, the error must name the shard that is really missing.
-    let get = |shard| blobs.remove(&shard).or_else(|| at(shard, step));
-    Ok(Model::assemble(env, spec, step, provenance, which, get)?)
+    Ok(Model::assemble(env, spec, step, provenance, which, |shard| {
+        blobs.remove(&shard).or_else(|| read_shard(shard, step))
+    })?)
 }
 
 /// `done` has the steps of each shard.

@@ -8,8 +8,9 @@ const MIN_DIGITS: usize = 4;
 const ALL_DIGITS: usize = 64;
 
 pub(crate) fn check_id_prefix(asked: &str) -> Result<(), KeptError> {
-    let is_digit = |c: char| c.is_ascii_digit() || ('a'..='f').contains(&c);
-    if (MIN_DIGITS..=ALL_DIGITS).contains(&asked.len()) && asked.chars().all(is_digit) {
+    if (MIN_DIGITS..=ALL_DIGITS).contains(&asked.len())
+        && asked.chars().all(|c| matches!(c, '0'..='9' | 'a'..='f'))
+    {
         return Ok(());
     }
     let text = format!(
@@ -36,7 +37,7 @@ pub(crate) fn run_label(name: Option<&str>, id: ffp2p_proto::Hash) -> String {
 /// Whether a run has the name or id prefix that is `asked`. Without one, any run is meant.
 pub(crate) fn is_meant(id: &str, name: Option<&str>, asked: Option<&str>) -> bool {
     asked.is_none_or(|asked| {
-        name == Some(asked) || check_id_prefix(asked).is_ok() && id.starts_with(asked)
+        name == Some(asked) || (check_id_prefix(asked).is_ok() && id.starts_with(asked))
     })
 }
 
@@ -46,12 +47,15 @@ pub(crate) fn choose_run<T>(
     names: impl Fn(&T) -> (String, Option<String>),
     asked: Option<&str>,
 ) -> Result<T, KeptError> {
-    let called = |run: &T| {
-        let (id, name) = names(run);
+    let mut known = Vec::new();
+    for (id, name) in runs.iter().map(&names) {
         let id: String = id.chars().take(16).collect();
-        name.map_or_else(|| id.clone(), |name| format!("{name} ({id})"))
-    };
-    let known: Vec<String> = runs.iter().map(called).collect();
+        known.push(match name {
+            Some(name) => format!("{name} ({id})"),
+            None => id,
+        });
+    }
+
     if let Some(asked) = asked {
         check_run(asked)?;
         runs.retain(|run| {
@@ -72,8 +76,7 @@ pub(crate) fn choose_run<T>(
     }
 }
 
-// FOLDED: Why a run cannot be chosen, or its model cannot be had.
-
+/// Why a run cannot be chosen, or its model cannot be had.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum KeptError {
     /// The name or the id is wrong.

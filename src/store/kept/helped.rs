@@ -46,19 +46,22 @@ impl HelpedRuns {
             let models = models(&self.env, entry).filter_map(|path| fs::metadata(path).ok());
             let bytes = self.store(entry).map_or(0, |files| files.bytes())
                 + models.map(|file| file.len()).sum::<u64>();
-            if kept.len() + 1 < MAX_RUNS && bytes <= room || !self.remove(entry) {
+            let fits = kept.len() + 1 < MAX_RUNS && bytes <= room;
+            if fits || !self.remove(entry) {
                 room = room.saturating_sub(bytes);
                 kept.push(entry);
             } else {
                 removed.push(entry.clone());
             }
         }
+
         let own = index.runs().filter(|entry| !entry.is_disposable).chain([current]);
         let mut counted: Vec<&String> = own.map(|entry| &entry.data).collect();
         for entry in kept {
-            let Some(set) = self.data(entry).filter(|_| !counted.contains(&&entry.data)) else {
+            if counted.contains(&&entry.data) {
                 continue;
-            };
+            }
+            let Some(set) = self.data(entry) else { continue };
             counted.push(&entry.data);
             match room.checked_sub(set.bytes()) {
                 Some(rest) => room = rest,
@@ -77,7 +80,10 @@ impl HelpedRuns {
     ) {
         let is_shared =
             others(index, entry).any(|other| other.data == entry.data && needs_data(other));
-        if let Some(set) = self.data(entry).filter(|_| entry.is_disposable && !is_shared) {
+        if entry.is_disposable
+            && !is_shared
+            && let Some(set) = self.data(entry)
+        {
             log_failure(set.delete());
         }
     }
@@ -88,13 +94,14 @@ impl HelpedRuns {
         self.erase_data(entry, &index, |_| true);
         let needed: Vec<_> =
             others(&index, entry).flat_map(|entry| models(&self.env, entry)).collect();
+
         // A run in another store may still be training.
         let has_ended =
             entry.scope.storage == Storage::Default || entry.is_finished(&self.catalogue.state());
         let unused = entry
             .models
             .iter()
-            .filter(|name| entry.is_disposable || has_ended && entry.is_of_quick_model(name));
+            .filter(|name| entry.is_disposable || (has_ended && entry.is_of_quick_model(name)));
         for path in
             unused.filter_map(|name| path_of(&self.env, name)).filter(|path| !needed.contains(path))
         {

@@ -22,7 +22,7 @@ pub(crate) fn find_kept<'a>(runs: &'a [KeptRun], id: &str) -> Result<&'a KeptRun
     find_by_id(runs, |run| run.id(), id)
 }
 
-/// The same among anything that has an id.
+/// The only one of `runs` whose id has this prefix.
 pub(crate) fn find_by_id<T>(
     runs: impl IntoIterator<Item = T>,
     id_of: impl Fn(&T) -> ffp2p_proto::Hash,

@@ -22,7 +22,7 @@ impl RequestFile {
         Self(path)
     }
 
-    /// That of a run's folder in a store.
+    /// The file in a run's folder in a store.
     pub(super) fn in_folder(run: &Path) -> Self {
         Self(run.join(NAME))
     }

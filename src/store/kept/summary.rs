@@ -35,10 +35,10 @@ pub(crate) struct Summary {
     machines: Vec<String>,
     /// The latest epoch that was scored, and its accuracy.
     score: Option<(u64, f64)>,
-    /// The same for labels or a number.
+    /// The latest epoch and its metrics, where labels or a number are learnt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     metrics: Option<(u64, MetricValues)>,
-    /// The test samples behind that score; unknown up to version 0.5.0.
+    /// The test samples behind the latest score; unknown up to version 0.5.0.
     samples: Option<u32>,
 }
 
@@ -51,19 +51,20 @@ impl Summary {
 
     /// The summary of a run in the user's folder.
     pub(crate) fn of(env: &Env, run: &KeptRun) -> Self {
-        let runs = StateDir::of(env).ok();
-        runs.and_then(|runs| Self::stored(&runs, &run.id().to_string())).unwrap_or_else(|| {
-            let mut summary = Self::default();
-            let log = run
-                .log()
-                .filter(|log| log.metadata().is_ok_and(|found| found.len() <= MAX_LOG_BYTES));
-            if let Some(Err(error)) =
-                log.map(|log| log_file::read(&log, |event, _, _| summary.apply(event)))
-            {
-                tracing::debug!(%error, "a run is listed without its accuracy");
-            }
-            summary
-        })
+        if let Ok(runs) = StateDir::of(env)
+            && let Some(stored) = Self::stored(&runs, &run.id().to_string())
+        {
+            return stored;
+        }
+
+        let mut summary = Self::default();
+        if let Some(log) = run.log()
+            && log.metadata().is_ok_and(|found| found.len() <= MAX_LOG_BYTES)
+            && let Err(error) = log_file::read(&log, |event, _, _| summary.apply(event))
+        {
+            tracing::debug!(%error, "a run is listed without its accuracy");
+        }
+        summary
     }
 
     pub(crate) fn apply(&mut self, event: &Event) {
@@ -84,14 +85,16 @@ impl Summary {
         }
     }
 
-    /// The latest that was scored.
+    /// The latest epoch that was scored.
     fn epoch(&self) -> Option<u64> {
         self.score.map(|(epoch, _)| epoch).or(self.metrics.as_ref().map(|(epoch, _)| *epoch))
     }
 
     pub(crate) fn quality(&self) -> Option<Quality> {
-        let values = || self.metrics.clone().map(|(_, values)| Quality::Metrics(values));
-        self.score.map(|(_, accuracy)| Quality::Accuracy(accuracy)).or_else(values)
+        match self.score {
+            Some((_, accuracy)) => Some(Quality::Accuracy(accuracy)),
+            None => self.metrics.clone().map(|(_, values)| Quality::Metrics(values)),
+        }
     }
 
     /// Drops the key digits that distinguish duplicate names.
@@ -104,7 +107,7 @@ impl Summary {
 
     /// The score after the last epoch, and its number of samples.
     pub(crate) fn final_score(&self, spec: &Spec) -> Option<(Quality, u32)> {
-        self.quality().zip(self.samples).filter(|_| self.epoch() == Some(spec.epochs))
+        if self.epoch() == Some(spec.epochs) { self.quality().zip(self.samples) } else { None }
     }
 
     pub(crate) fn in_words(&self, spec: &Spec) -> String {
@@ -153,7 +156,11 @@ impl SummaryWriter {
     }
 
     fn write(&mut self) {
-        let Some(run) = self.run.as_ref().filter(|_| self.summary != self.written) else { return };
+        let Some(run) = &self.run else { return };
+        if self.summary == self.written {
+            return;
+        }
+
         if let Err(error) = self.runs.note_summary(run, json!(self.summary).to_string().as_bytes())
         {
             tracing::debug!(%error, "the summary of the run is not kept");

@@ -101,9 +101,15 @@ impl Workers for Pool {
                 for task in tasks {
                     scope.spawn(move |_| task());
                 }
-                own.into_iter().for_each(|task| task());
+                if let Some(task) = own {
+                    task();
+                }
             }),
-            None => tasks.into_iter().for_each(|task| task()),
+            None => {
+                for task in tasks {
+                    task();
+                }
+            }
         }
     }
 }

@@ -87,7 +87,7 @@ impl Scope {
 pub(crate) struct Command {
     pub(crate) flags: Vec<String>,
     pub(crate) samples: Option<u64>,
-    /// Their first names.
+    /// The first names of the classes.
     pub(crate) classes: String,
     pub(crate) epochs: u64,
     /// The hash of the initial model.
@@ -141,7 +141,7 @@ pub(crate) struct Entry {
 
 impl Entry {
     pub(crate) fn new(spec: &Spec, role: Role, scope: Scope) -> Self {
-        let start = spec.start.as_ref().filter(|_| initial_weights(spec).is_none());
+        let start = if initial_weights(spec).is_none() { spec.start.as_ref() } else { None };
         let models = baseline_names(spec).chain(start.and_then(|start| Some(start.blob()?.hash)));
         let run = spec.run_id();
         Self {
@@ -207,8 +207,8 @@ impl Entry {
 
     /// Keeps what an earlier entry of the run knew. Helping with one's own run leaves it one's own.
     pub(super) fn inherit(&mut self, earlier: Self) {
-        if self.role != Role::Asked && earlier.role == Role::Asked
-            || self.role == Role::Helped && earlier.role == Role::Joined
+        if (self.role != Role::Asked && earlier.role == Role::Asked)
+            || (self.role == Role::Helped && earlier.role == Role::Joined)
         {
             self.role = earlier.role;
             self.stamp = earlier.stamp;

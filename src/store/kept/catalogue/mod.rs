@@ -37,7 +37,7 @@ pub(crate) use solo::{SoloJob, SoloListing};
 const INDEX: &str = "index.json";
 const MAX_INDEX_BYTES: u64 = 64 << 20;
 
-/// Of the entries that own nothing in the default folders. The others stay as long as their files.
+/// The bound on entries that own nothing in the default folders. The others stay as long as their files.
 const MAX_PAST_ENTRIES: usize = 64;
 
 const MAX_PENDING: usize = 128;
@@ -86,7 +86,7 @@ impl Index {
         now_ms.max(self.last_stamp).saturating_sub(stamp)
     }
 
-    /// Without the removed ones.
+    /// The entries of the runs that were not removed.
     pub(crate) fn runs(&self) -> impl Iterator<Item = &Entry> {
         self.entries.iter().filter(|entry| !entry.is_removed)
     }
@@ -116,7 +116,7 @@ impl Drop for Ticket {
     }
 }
 
-/// Without a home folder, it is always empty.
+/// The catalogue's files. Without a home folder, it is always empty.
 #[derive(Clone, Debug)]
 pub(crate) struct Catalogue {
     runs: Option<PathBuf>,
@@ -188,6 +188,7 @@ impl Catalogue {
             let lock = lock_patiently(|| open_private_file(&folder.join("lock")));
             Ok((folder, lock))
         });
+
         let before = self.read_file();
         let mut index = self.with_unlisted_runs(before.clone());
         let result = change(&mut index);
@@ -213,13 +214,16 @@ impl Catalogue {
         index.pending.truncate(MAX_PENDING);
         index.solo.truncate(MAX_PENDING);
         index.choices.truncate(MAX_CHOICES);
+
         let ids = before.entries.iter().map(|entry| entry.network_id);
         let ids = ids.filter(|id| index.entries.iter().all(|entry| entry.network_id != *id));
         let ended = before.tickets().filter(|stamp| index.tickets().all(|kept| kept != *stamp));
         let files =
             ids.map(|id| self.requests_path(id)).chain(ended.map(|stamp| self.ticket_path(stamp)));
         // What stays is harmless, and `ffp2p forget` deletes it.
-        files.flatten().for_each(|file| drop(fs::remove_file(file)));
+        for file in files.flatten() {
+            drop(fs::remove_file(file));
+        }
     }
 
     /// Records that a command has asked for a run whose data are still to be read.
@@ -235,7 +239,7 @@ impl Catalogue {
         })
     }
 
-    /// Returns its place in the order.
+    /// Records a shared `predict`, and returns its place in the order.
     pub(crate) fn begin_prediction(&self) -> u64 {
         self.update(|index| {
             let stamp = index.next_stamp();
@@ -266,7 +270,8 @@ impl Catalogue {
             }
             if entry.role == Role::Asked {
                 index.pending.retain(|other| {
-                    other.stamp > entry.stamp || other.stamp < entry.stamp && self.is_running(other)
+                    other.stamp > entry.stamp
+                        || (other.stamp < entry.stamp && self.is_running(other))
                 });
             }
             let at = index.entries.partition_point(|other| other.stamp > entry.stamp);
@@ -311,21 +316,24 @@ impl Catalogue {
 
     /// Adds the signed requests that are kept for a run to `requests`.
     pub(crate) fn load_requests(&self, entry: &Entry, requests: &RunRequests) {
-        self.request_files(entry).iter().for_each(|file| _ = file.load(requests));
+        for file in self.request_files(entry) {
+            file.load(requests);
+        }
     }
 
-    /// The same, and keeps what `requests` knows beyond them.
+    /// Loads a run's kept requests, and then saves what `requests` knows beyond them.
     pub(crate) fn sync_requests(&self, entry: &Entry, requests: &RunRequests) {
         self.load_requests(entry, requests);
-        self.request_files(entry).iter().for_each(|file| file.save(entry.network_id, requests));
+        for file in self.request_files(entry) {
+            file.save(entry.network_id, requests);
+        }
     }
 }
-
-// FOLDED: Makes entries for stored runs that the catalogue lacks: those of earlier versions, and of programs.
 
 /// The file with which version 0.5.0 marked a helper's run.
 const HELPED: &str = "helped";
 
+/// Makes entries for stored runs that the catalogue lacks: those of earlier versions, and of programs.
 fn unlisted_runs(state: &StateDir, listed: &BTreeSet<PathBuf>) -> Vec<Entry> {
     let folders =
         fs::read_dir(state.path()).into_iter().flatten().flatten().map(|entry| entry.path());
@@ -344,9 +352,11 @@ fn import(state: &StateDir, folder: &Path) -> Option<Entry> {
     let role = if is_disposable { Role::Helped } else { Role::Asked };
     let entry = Entry::new(&latest.spec, role, Scope::new(None, None));
     let run = entry.run.to_string();
-    let shared_as = |origin: &Origin| RequestFile::in_folder(&entry.folder_in(&origin.store)).id();
+    let shared_as = origins
+        .iter()
+        .find_map(|origin| RequestFile::in_folder(&entry.folder_in(&origin.store)).id());
     (state.folder_of(&run) == folder).then_some(Entry {
-        network_id: origins.iter().find_map(shared_as).unwrap_or(entry.run),
+        network_id: shared_as.unwrap_or(entry.run),
         name: Summary::stored(state, &run).and_then(|summary| summary.name),
         stamp: unix_ms(latest.opened),
         command: flags.map(|flags| Command::new(&latest.spec, flags, None)),
