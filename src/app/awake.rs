@@ -4,7 +4,7 @@
 
 use std::{sync::mpsc, thread, time::Duration};
 
-use crate::system::activity::take_is_busy;
+use crate::{env::Env, system::activity::take_is_busy};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -107,7 +107,7 @@ pub(crate) fn stay_awake_while_busy() {
         let mut polls_left = 0;
         loop {
             thread::sleep(POLL_INTERVAL);
-            polls_left = if take_is_busy(crate::env::Env::process().is_paused()) {
+            polls_left = if take_is_busy(Env::process().is_paused()) {
                 IDLE_POLLS
             } else {
                 u32::saturating_sub(polls_left, 1)

@@ -27,7 +27,9 @@ pub(super) fn run(args: DataArgs) -> Result<(), CommandError> {
             } else if layout::is_wanted(args.json, false) {
                 print_table(&sets);
             } else {
-                sets.iter().for_each(|set| line(&describe(set, false, args.json)));
+                for set in &sets {
+                    line(&describe(set, false, args.json));
+                }
             }
         }
         Some(DataCommand::Rm { mut names }) => {

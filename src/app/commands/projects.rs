@@ -32,7 +32,9 @@ pub(super) fn run(args: ProjectsArgs) -> Result<(), CommandError> {
             if added.is_err() && is_new {
                 projects.discard_empty(&project);
             }
-            added?.remarks.iter().for_each(|remark| line(remark));
+            for remark in added?.remarks {
+                line(&remark);
+            }
             show(&project);
         }
         Command::Label { project, column } => projects.open(&project)?.set_label(&column)?,
@@ -86,10 +88,10 @@ fn steps(
 
 fn undo(projects: &Projects, name: Option<&str>) -> Result<(), CommandError> {
     let latest = steps(projects, name)?.into_iter().max_by_key(|(step, _)| step.id());
-    let nothing = || CommandError::Usage("there is nothing to undo".to_owned());
-    let (step, project) = match latest.ok_or_else(nothing)? {
-        (_, Some(project)) => (project.undo()?, project),
-        (step, None) => (step.clone(), projects.undo(&step)?),
+    let (step, project) = match latest {
+        None => return Err(CommandError::Usage("there is nothing to undo".to_owned())),
+        Some((_, Some(project))) => (project.undo()?, project),
+        Some((step, None)) => (step.clone(), projects.undo(&step)?),
     };
     line(&format!("undone in {}: {}", shown(project.name()), step.in_words()));
     Ok(())
@@ -155,9 +157,11 @@ fn show(project: &Project) {
         Some(table) => {
             line(&format!("columns: {}\n{}", shown(&table.columns.join(", ")), table.found))
         }
-        None => project.classes().iter().for_each(|class| {
-            line(&format!("{}: {}", shown(&class.name), counted(class.photos.len(), "photo")))
-        }),
+        None => {
+            for class in project.classes() {
+                line(&format!("{}: {}", shown(&class.name), counted(class.photos.len(), "photo")));
+            }
+        }
     }
     if is_changed(project) {
         line(CHANGED);

@@ -39,7 +39,9 @@ pub(super) fn run(args: ReplayArgs) -> Result<(), CommandError> {
 
 /// `named` is a file or the id prefix of a kept run. The default is the latest run with a log.
 fn find_log(named: Option<PathBuf>) -> Result<PathBuf, CommandError> {
-    if let Some(file) = named.as_ref().filter(|named| named.exists()) {
+    if let Some(file) = &named
+        && file.exists()
+    {
         return Ok(file.clone());
     }
     let runs = StateDir::of_user()?.runs();

@@ -35,6 +35,7 @@ use crate::{
 };
 
 pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
+    let env = Env::process();
     let state = StateDir::of_user()?;
     if let Some(RunsCommand::Rm { ids }) = &args.command {
         return remove_runs(&state, ids, &args);
@@ -46,10 +47,13 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
     if runs.is_empty() && !is_preparing && unreadable.is_empty() && !args.json {
         line(&format!("no run is kept in {}", state.path().display()));
     }
-    for folder in unreadable.iter().filter(|_| !args.json) {
-        line(&unreadable_as_text(folder));
+    if !args.json {
+        for folder in &unreadable {
+            line(&unreadable_as_text(folder));
+        }
     }
-    let index = Catalogue::of(Env::process()).read();
+
+    let index = Catalogue::of(env).read();
     let entry_of = |run: &KeptRun| {
         let id = run.id();
         index.runs().find(|entry| entry.run == id && entry.scope.storage == Storage::Default)
@@ -73,11 +77,12 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
             Role::Joined | Role::Helped => " (helped)",
         };
         line(&if args.json {
-            kept_as_json(Env::process(), run, role)
+            kept_as_json(env, run, role)
         } else {
-            kept_as_text(Env::process(), run) + remark
+            kept_as_text(env, run) + remark
         });
     }
+
     if is_table {
         run_table(rows).print();
     }
@@ -92,22 +97,24 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
 
 /// Returns the rows for the table of a terminal, and prints whatever no table shows.
 fn list_live(args: &RunsArgs) -> Result<Vec<RunRow>, CommandError> {
+    let env = Env::process();
     let network = args.network.visitor()?;
-    let online = Online::start(Env::process(), &network)?;
-    let lookout = online.block_on(Lookout::open(Env::process(), &network))?;
+    let online = Online::start(env, &network)?;
+    let lookout = online.block_on(Lookout::open(env, &network))?;
     let Discovery { mut runs, locked, preparing, invitations, mismatch, .. } =
         online.block_on(lookout.listen(LISTEN_TIME, LISTEN_TIME));
     let mut offered = online.block_on(past_runs(lookout.net()));
     offered.retain(|past| {
         !past.holders.is_empty() && runs.iter().all(|run| run.id != past.network_id)
     });
-    online.block_on(add_details(Env::process(), &mut runs, &network));
-    let solo = Catalogue::of(Env::process()).solo_jobs(None);
+    online.block_on(add_details(env, &mut runs, &network));
+    let solo = Catalogue::of(env).solo_jobs(None);
     if runs.len() + solo.len() + locked.len() + preparing.len() + invitations.len() == 0
         && !args.json
     {
         line("no run is trained here now; start one with `ffp2p join`");
     }
+
     let mut rows = Vec::new();
     let is_table = layout::is_wanted(args.json, args.verbose);
     for run in runs {
@@ -120,31 +127,36 @@ fn list_live(args: &RunsArgs) -> Result<Vec<RunRow>, CommandError> {
     rows.extend(preparing.iter().map(RunRow::from_preparation));
     rows.extend(solo.iter().map(RunRow::from_solo));
     if !is_table {
-        preparing
-            .iter()
-            .for_each(|job| line(&if args.json { job.as_json() } else { job.in_words() }));
-        solo.iter().for_each(|job| line(&if args.json { job.as_json() } else { job.in_words() }));
+        for job in &preparing {
+            line(&if args.json { job.as_json() } else { job.in_words() });
+        }
+        for job in &solo {
+            line(&if args.json { job.as_json() } else { job.in_words() });
+        }
     }
+
     for invitation in invitations {
         line(&if args.json { invitation_as_json(invitation) } else { invitation.to_string() });
     }
     for PastRun { run, name, holders, .. } in offered {
-        line(&match args.json {
-            true => Report::Offered { run: run.to_string(), name, holders }.to_json(),
-            false => format!(
-                "{}  complete; its model is on {}",
-                run_label(name.as_deref(), run),
-                listed_names(&holders)
-            ),
-        });
+        if args.json {
+            line(&Report::Offered { run: run.to_string(), name, holders }.to_json());
+        } else {
+            let label = run_label(name.as_deref(), run);
+            line(&format!("{label}  complete; its model is on {}", listed_names(&holders)));
+        }
     }
-    mismatch.iter().filter(|_| !args.json).for_each(|note| line(note));
+    if !args.json
+        && let Some(note) = &mismatch
+    {
+        line(note);
+    }
     for at in locked {
-        let text = || match network.secret {
+        line(&match network.secret {
+            _ if args.json => locked_as_json(&at),
             Some(_) => format!("a node at {at} has another secret, or none"),
             None => format!("locked  at {at}; --secret asks for its secret"),
-        };
-        line(&if args.json { locked_as_json(&at) } else { text() });
+        });
     }
     Ok(rows)
 }

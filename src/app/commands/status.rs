@@ -63,10 +63,11 @@ struct Status<'a> {
 }
 
 pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
+    let env = Env::process();
     let mut network = args.network.visitor()?;
-    Online::start(Env::process(), &network)?.block_on(async {
+    Online::start(env, &network)?.block_on(async {
         let around = unlocking(&mut network, async |network| {
-            overview(Env::process(), network, args.run.as_deref()).await
+            overview(env, network, args.run.as_deref()).await
         })
         .await?;
         let run = match &around.subject {
@@ -83,7 +84,7 @@ pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
 
         description::aim(&mut network, run.id);
         let spec = run.spec()?;
-        let observer = Observer::listen(Env::process(), spec, network, listen_time()).await?;
+        let observer = Observer::listen(env, spec, network, listen_time()).await?;
         let data = observer.descriptions().values().find_map(|about| about.data.as_ref());
         let status = Status {
             run,

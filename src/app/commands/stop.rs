@@ -14,15 +14,14 @@ use crate::{
 };
 
 pub(super) fn run(args: StopArgs) -> Result<(), CommandError> {
+    let env = Env::process();
     let asked = args.run.as_deref();
     asked.map_or(Ok(()), check_run)?;
     let mut sink = view::for_command(args.json, false);
     let mut visitor = args.network.visitor()?;
-    let stop = async |visitor: &mut ffp2p_net::Config| {
-        stop_run(Env::process(), visitor, asked, &mut *sink).await
-    };
-    let (run, outcome) =
-        Online::start(Env::process(), &visitor)?.block_on(unlocking(&mut visitor, stop))?;
+    let stop =
+        async |visitor: &mut ffp2p_net::Config| stop_run(env, visitor, asked, &mut *sink).await;
+    let (run, outcome) = Online::start(env, &visitor)?.block_on(unlocking(&mut visitor, stop))?;
 
     let message = match outcome {
         Outcome::Stopped => format!(

@@ -16,6 +16,7 @@ use crate::{
 };
 
 pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
+    let env = Env::process();
     let threads = thread_count(args.threads, 1)?;
     args.output.out.as_deref().map_or(Ok(()), check_ending)?;
     let job = Job {
@@ -24,7 +25,7 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
         ..command_job(args.spec.read()?).threads(threads).with_out(args.output.out.clone())
     };
     if args.output.dry_run {
-        return dry_run::run(&job, &args.output, job.budget(Env::process(), true));
+        return dry_run::run(&job, &args.output, job.budget(env, true));
     }
     let signals = Signals::listen()?;
     let mut sink = event_sinks(
@@ -35,7 +36,7 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     )?;
     let _awake = Awake::new("training");
     sink.expect_within(job.time);
-    let job = job.open(Env::process(), Mode::Alone, signals.stopper(), &mut *sink)?;
+    let job = job.open(env, Mode::Alone, signals.stopper(), &mut *sink)?;
     let mut sink = RunNotes::new(sink, &args.output);
     sink.earlier_run(job.earlier_run.clone());
     sink.explain_score(&job.run);

@@ -46,10 +46,9 @@ impl RunResult {
             let hash = hash?;
             let mut loaded = self.loaded.lock();
             if loaded.as_ref().is_none_or(|(own, _)| *own != hash) {
-                let run =
-                    kept_runs(Env::process()).into_iter().find(|run| run.id().to_string() == id)?;
-                let model =
-                    assemble(Env::process(), &run.spec, &run.stores, true, Which::Best).ok()?;
+                let env = Env::process();
+                let run = kept_runs(env).into_iter().find(|run| run.id().to_string() == id)?;
+                let model = assemble(env, &run.spec, &run.stores, true, Which::Best).ok()?;
                 *loaded = (model.hash().to_string() == hash).then_some((hash, model));
             }
             loaded.as_ref().map(|(_, model)| answer(model))

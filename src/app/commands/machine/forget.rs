@@ -71,11 +71,16 @@ fn addresses(name: &str, _: &Path) -> Option<Kind> {
     is_id.then_some(Kind::File)
 }
 
+/// Anybody can make a folder of these names, so another user's is left alone.
+fn if_own(folder: PathBuf) -> Option<PathBuf> {
+    check_own_folder(&folder).is_ok().then_some(folder)
+}
+
 fn locations(with_projects: bool) -> Vec<Location> {
-    // Anybody can make these names, so another user's folder is left alone.
-    let if_own = |folder: PathBuf| check_own_folder(&folder).is_ok().then_some(folder);
-    let around_projects =
-        Projects::usual_path().and_then(|folder| Some(folder.parent()?.to_owned()));
+    let around_projects = match Projects::usual_path() {
+        Some(folder) if with_projects => folder.parent().map(Path::to_owned),
+        _ => None,
+    };
     let mut all: Vec<(_, Layout, _)> = vec![
         (folders::home_state().ok(), state, "runs with their models, and the identity"),
         (
@@ -84,27 +89,29 @@ fn locations(with_projects: bool) -> Vec<Location> {
             "data sets, features and fetched networks",
         ),
         (if_own(local_folder()), local, "runs, data sets or names of this host"),
-        (around_projects.filter(|_| with_projects), user_data, "projects with their photos"),
+        (around_projects, user_data, "projects with their photos"),
     ];
     for folder in default_folders() {
         all.push((if_own(folder), addresses, "addresses of nodes"));
     }
-    let location = |(folder, layout, content): (Option<PathBuf>, Layout, _)| {
-        folder.map(|folder| Location { files: OwnedFiles::find(&folder, layout), folder, content })
-    };
-    all.into_iter().filter_map(location).collect()
+
+    let mut locations = Vec::new();
+    for (folder, layout, content) in all {
+        let Some(folder) = folder else { continue };
+        locations.push(Location { files: OwnedFiles::find(&folder, layout), folder, content });
+    }
+    locations
 }
 
 /// Two locations may be one folder, as on Windows, and then each finds the other's files.
 fn foreign(locations: &[Location], with_projects: bool) -> Vec<PathBuf> {
-    // They get a line of their own.
-    let projects = Projects::usual_path().filter(|_| !with_projects);
-    let is_ours = |path: &PathBuf| {
-        Some(path) == projects.as_ref()
-            || locations.iter().any(|location| location.files.contains(path))
-    };
-    let all = locations.iter().flat_map(|location| location.files.foreign());
-    let mut foreign: Vec<_> = all.filter(|path| !is_ours(path)).cloned().collect();
+    let mut foreign: Vec<_> =
+        locations.iter().flat_map(|location| location.files.foreign()).cloned().collect();
+    foreign.retain(|path| !locations.iter().any(|location| location.files.contains(path)));
+    // The projects get a line of their own.
+    if !with_projects && let Some(projects) = Projects::usual_path() {
+        foreign.retain(|path| *path != projects);
+    }
     foreign.sort();
     foreign.dedup();
     foreign
@@ -118,6 +125,7 @@ pub(crate) fn forget(args: &ForgetArgs) -> Result<(), CommandError> {
             "run {id} is in use: stop the process that trains it first"
         )));
     }
+
     let locations = locations(args.projects);
     for Location { folder, content, files } in &locations {
         let folder = shown_path(folder);
@@ -134,6 +142,7 @@ pub(crate) fn forget(args: &ForgetArgs) -> Result<(), CommandError> {
             ));
         }
     }
+
     if locations.iter().all(|location| location.files.is_empty()) {
         line("no runs and no data sets are kept on this machine");
     } else if !args.all {
@@ -143,7 +152,9 @@ pub(crate) fn forget(args: &ForgetArgs) -> Result<(), CommandError> {
         ));
     }
     let verb = if args.all { "kept" } else { "keeps" };
-    in_words(verb, &foreign(&locations, args.projects)).iter().for_each(|text| line(text));
+    for text in foreign_in_words(verb, &foreign(&locations, args.projects)) {
+        line(&text);
+    }
     warn_of_projects(args);
     Ok(())
 }
@@ -167,24 +178,25 @@ fn warn_of_projects(args: &ForgetArgs) {
     }
 }
 
-// FOLDED: Names the files that a deletion has left alone.
-
 const MAX_NAMED: usize = 50;
 
-/// `verb` is "kept" after a deletion, and "keeps" before one.
-pub(super) fn in_words(verb: &str, paths: &[PathBuf]) -> Vec<String> {
-    let named = |path: &PathBuf| format!("  {}", shown_path(path));
-    let heading = format!("ffp2p {verb} these, because it has no record of writing them:");
-    let more = paths.len().checked_sub(MAX_NAMED).filter(|more| *more > 0);
-    (paths.first().map(|_| heading).into_iter())
-        .chain(paths.iter().take(MAX_NAMED).map(named))
-        .chain(more.map(|more| format!("  and {more} more")))
-        .collect()
+/// Names the files that a deletion leaves alone. `verb` is "kept" after a deletion, and "keeps" before one.
+fn foreign_in_words(verb: &str, paths: &[PathBuf]) -> Vec<String> {
+    if paths.is_empty() {
+        return Vec::new();
+    }
+
+    let mut lines = vec![format!("ffp2p {verb} these, because it has no record of writing them:")];
+    lines.extend(paths.iter().take(MAX_NAMED).map(|path| format!("  {}", shown_path(path))));
+    if paths.len() > MAX_NAMED {
+        lines.push(format!("  and {} more", paths.len() - MAX_NAMED));
+    }
+    lines
 }
 
 /// Names what is left in a folder after its deletion; beside JSON, on standard error.
 pub(crate) fn report_kept(folder: &Path, layout: Layout, is_json: bool) {
-    for text in in_words("kept", OwnedFiles::find(folder, layout).foreign()) {
+    for text in foreign_in_words("kept", OwnedFiles::find(folder, layout).foreign()) {
         if is_json { tracing::warn!("{text}") } else { line(&text) }
     }
 }

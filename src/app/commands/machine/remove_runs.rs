@@ -43,11 +43,13 @@ pub(crate) fn remove_runs(
     names: &[String],
     args: &RunsArgs,
 ) -> Result<(), CommandError> {
-    let catalogue = Catalogue::of(Env::process());
+    let env = Env::process();
+    let catalogue = Catalogue::of(env);
     let index = catalogue.read();
     let mut runs = state.runs();
     let known: BTreeSet<Hash> =
         runs.iter().map(|run| run.id()).chain(index.runs().map(|entry| entry.run)).collect();
+
     // All are checked before the first one is removed.
     let named = names
         .iter()
@@ -57,18 +59,24 @@ pub(crate) fn remove_runs(
     let ids = if names.iter().any(|name| name == ALL) { known } else { named };
     runs.retain(|run| ids.contains(&run.id()));
     let entries: Vec<&Entry> = index.runs().filter(|entry| ids.contains(&entry.run)).collect();
-    let is_only_served = |id| {
-        entries.iter().any(|entry| entry.run == id && entry.is_disposable && entry.percent == 100)
-    };
-    if let Some(run) = runs.iter().find(|run| run.in_use && !is_only_served(run.id())) {
-        return Err(in_use(run.id()));
+    for run in runs.iter().filter(|run| run.in_use) {
+        let id = run.id();
+        let is_only_served = entries
+            .iter()
+            .any(|entry| entry.run == id && entry.is_disposable && entry.percent == 100);
+        if !is_only_served {
+            return Err(in_use(id));
+        }
     }
-    let is_shared = |entry: &&&Entry| entry.role == Role::Asked && catalogue.has_requests(entry);
-    let shared: Vec<&Entry> = entries.iter().filter(is_shared).copied().collect();
+
+    let mut shared = entries.clone();
+    shared.retain(|entry| entry.role == Role::Asked && catalogue.has_requests(entry));
     let withdrawn = withdraw(&catalogue, shared, args)?;
+
     let mark = |id: Hash, is_removed| {
-        let of_run = entries.iter().filter(|entry| entry.run == id);
-        of_run.for_each(|entry| catalogue.amend(entry, |entry| entry.is_removed = is_removed));
+        for entry in entries.iter().filter(|entry| entry.run == id) {
+            catalogue.amend(entry, |entry| entry.is_removed = is_removed);
+        }
     };
     for run in runs {
         let id = run.id();
@@ -79,9 +87,14 @@ pub(crate) fn remove_runs(
         }
         report_kept(&run.folder, owned_files::run, args.json);
     }
-    ids.iter().for_each(|id| mark(*id, true));
+    for id in &ids {
+        mark(*id, true);
+    }
+
     for entry in &entries {
-        HelpedRuns::of(Env::process()).iter().for_each(|helped| helped.erase_inputs(entry));
+        if let Some(helped) = HelpedRuns::of(env) {
+            helped.erase_inputs(entry);
+        }
         let rest = match &entry.scope.storage {
             Storage::Default => continue,
             Storage::Folder(folder) => format!("; its checkpoints stay in {}", shown(folder)),
@@ -91,7 +104,9 @@ pub(crate) fn remove_runs(
             line(&format!("run {} is no longer shared{rest}", entry.label()));
         }
     }
-    withdrawn.iter().for_each(|message| remark(message));
+    for message in &withdrawn {
+        remark(message);
+    }
     Ok(())
 }
 
@@ -122,24 +137,26 @@ fn withdraw(
     mut entries: Vec<&Entry>,
     args: &RunsArgs,
 ) -> Result<Vec<String>, CommandError> {
+    let env = Env::process();
     if entries.is_empty() {
         return Ok(Vec::new());
     }
     let network = args.network.visitor()?;
     // Peers are told only of a limited number, so the latest come last.
     entries.reverse();
-    entries.retain(|entry| withdraw_recorded(Env::process(), catalogue, entry, &network));
+    entries.retain(|entry| withdraw_recorded(env, catalogue, entry, &network));
     if !entries.is_empty()
-        && let Err(error) = Online::start(Env::process(), &network)
-            .and_then(|online| online.block_on(discover_runs(Env::process(), &network)))
+        && let Err(error) = Online::start(env, &network)
+            .and_then(|online| online.block_on(discover_runs(env, &network)))
     {
         remark(&format!("no helper could be told: {error}"));
     }
-    let note = |entry: &&Entry| {
+
+    let notes = entries.iter().filter(|entry| !entry.members.is_empty()).map(|entry| {
         let id = entry.run.short();
         format!(
             "run {id} is withdrawn from the helpers that answered; if one was off, or needs --secret or --peer, `ffp2p stop --run {id}` tells it later"
         )
-    };
-    Ok(entries.iter().filter(|entry| !entry.members.is_empty()).map(note).collect())
+    });
+    Ok(notes.collect())
 }

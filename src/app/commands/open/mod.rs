@@ -48,6 +48,7 @@ pub(super) fn run(args: OpenArgs) -> Result<(), CommandError> {
     if let Some(project) = &args.train {
         return worker::run(&projects.open(project)?, &args.network);
     }
+
     let path = projects.path().join(ADDRESS);
     let failed = |error| CommandError::Failed(format!("{}: {error}", shown_path(&path)));
     let lock = open_private_file(&projects.path().join(LOCK)).map_err(failed)?;
@@ -61,6 +62,7 @@ pub(super) fn run(args: OpenArgs) -> Result<(), CommandError> {
         // Some network file systems have no locks.
         locked => locked.ok(),
     };
+
     let listener = dashboard::listen(args.dashboard.as_deref())?;
     let at = listener.local_addr().map_err(failed)?;
     let access = Access::new(at, projects.path())?;
@@ -70,7 +72,9 @@ pub(super) fn run(args: OpenArgs) -> Result<(), CommandError> {
     let reopened = together::reopen(&session);
     together::watch(&session);
     announce(&access, at);
-    reopened.iter().for_each(|text| line(text));
+    for text in reopened.iter() {
+        line(text);
+    }
     show(&address, projects.path(), &args);
 
     let routes = routes::routes(Arc::clone(&session), Arc::new(access));
@@ -108,8 +112,6 @@ fn show(address: &str, projects: &Path, args: &OpenArgs) {
     }
 }
 
-// FOLDED: Whether a person started the program, and starting their browser.
-
 /// Programs in which a double click starts a file.
 const FILE_MANAGERS: &str = "caja dolphin nautilus nemo pcmanfm pcmanfm-qt plasmashell thunar";
 
@@ -119,12 +121,12 @@ pub fn is_started_by_a_person() -> bool {
     // GNOME's launcher names the process that it starts; children inherit that name, but not the number.
     let is_launched = env::var("GIO_LAUNCHED_DESKTOP_FILE_PID")
         .is_ok_and(|pid| pid == std::process::id().to_string());
-    let is_clicked = || {
-        parent_name().is_some_and(|name| {
+    let is_in_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
+    is_in_terminal
+        || is_launched
+        || parent_name().is_some_and(|name| {
             FILE_MANAGERS.split(' ').any(|manager| manager.eq_ignore_ascii_case(name.trim()))
         })
-    };
-    io::stdin().is_terminal() && io::stdout().is_terminal() || is_launched || is_clicked()
 }
 
 fn parent_name() -> Option<String> {
@@ -139,6 +141,10 @@ fn open_browser(address: &str, projects: &Path) -> Option<()> {
         || ["DISPLAY", "WAYLAND_DISPLAY", "BROWSER"]
             .iter()
             .any(|variable| env::var_os(variable).is_some());
-    let (origin, _) = address.split_once('?').filter(|_| has_screen)?;
+    if !has_screen {
+        return None;
+    }
+
+    let (origin, _) = address.split_once('?')?;
     open::that_detached(format!("{origin}?ticket={}", issue_ticket(projects).ok()?)).ok()
 }

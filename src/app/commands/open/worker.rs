@@ -29,8 +29,9 @@ use crate::{
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) fn run(project: &Project, network: &NetworkArgs) -> Result<(), CommandError> {
-    let changed = || CommandError::Usage("the project has changed; train again".to_owned());
-    let asked = project.job().ok_or_else(changed)?;
+    let Some(asked) = project.job() else {
+        return Err(CommandError::Usage("the project has changed; train again".to_owned()));
+    };
     let stop = Arc::new(AtomicBool::new(false));
     let has_begun = Arc::new(AtomicBool::new(false));
     exit_with_page(Arc::clone(&stop), Arc::clone(&has_begun));

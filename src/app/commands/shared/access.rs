@@ -66,13 +66,7 @@ impl NetworkArgs {
         config: Config,
     ) -> Result<Config, CommandError> {
         let secret = secret.map(derive).transpose()?;
-        let list = |path: &Path| {
-            let text = read("--allow", path)?;
-            Allowed::parse(&text).map_err(|error| {
-                CommandError::Usage(format!("--allow {}: {error}", shown_path(path)))
-            })
-        };
-        let allowed = self.allow.as_deref().map(list).transpose()?;
+        let allowed = self.allow.as_deref().map(read_allowed).transpose()?;
         Ok(Config { secret, allowed, machine: machine_identity()?, ..config })
     }
 }
@@ -94,9 +88,11 @@ pub(crate) fn unlock(
     locked: &[String],
     otherwise: &str,
 ) -> Result<Unlock, CommandError> {
-    let Some(at) = locked.first().filter(|_| network.secret.is_none() || may_type_again()) else {
+    let Some(at) = locked.first() else { return Ok(Unlock::NotAsked) };
+    if network.secret.is_some() && !may_type_again() {
         return Ok(Unlock::NotAsked);
-    };
+    }
+
     let question = match network.secret {
         None => format!("(Enter alone {otherwise})\nthe run at {at} is locked; its secret: "),
         Some(_) => {
@@ -176,14 +172,19 @@ fn prompt(question: &str) -> Result<Option<String>, CommandError> {
     }
 }
 
+fn read_allowed(path: &Path) -> Result<Allowed, CommandError> {
+    Allowed::parse(&read("--allow", path)?)
+        .map_err(|error| CommandError::Usage(format!("--allow {}: {error}", shown_path(path))))
+}
+
 fn read(flag: &str, path: &Path) -> Result<String, CommandError> {
-    let wrong = |why: String| CommandError::Usage(format!("{flag} {}: {why}", shown_path(path)));
     let mut text = String::new();
     let read =
         fs::File::open(path).and_then(|file| file.take(MAX_FILE + 1).read_to_string(&mut text));
-    match read {
-        Ok(_) if text.len() as u64 > MAX_FILE => Err(wrong("it is too long".to_owned())),
-        Ok(_) => Ok(text),
-        Err(error) => Err(wrong(error.to_string())),
-    }
+    let why = match read {
+        Ok(_) if text.len() as u64 > MAX_FILE => "it is too long".to_owned(),
+        Ok(_) => return Ok(text),
+        Err(error) => error.to_string(),
+    };
+    Err(CommandError::Usage(format!("{flag} {}: {why}", shown_path(path))))
 }

@@ -36,24 +36,26 @@ pub(crate) fn prepare_to_measure(args: SpecFlags) -> Result<Run, CommandError> {
     let given = args.read()?;
     let run =
         prepare_with_best_weights(Env::process(), &given, None, supply(None), &mut to_stderr)?;
-    pixel_note(&given, &run.data).into_iter().for_each(|message| note(&mut to_stderr, message));
+    if let Some(message) = pixel_note(&given, &run.data) {
+        note(&mut to_stderr, message);
+    }
     Ok(run)
 }
 
-/// The same for a simulation, which needs no features of a tuning's photos, and its network only if it `times_steps`.
+/// The run for a simulation, which needs no features of a tuning's photos, and its network only if it `times_steps`.
 pub(crate) fn prepare_to_simulate(
     args: SpecFlags,
     times_steps: bool,
 ) -> Result<(Run, Option<QuickModel>), CommandError> {
-    let Some((run, quick_model)) =
-        rehearse_tuning(Env::process(), &args.clone().read()?, &mut to_stderr)?
+    let env = Env::process();
+    let Some((run, quick_model)) = rehearse_tuning(env, &args.clone().read()?, &mut to_stderr)?
     else {
         let run = prepare_to_measure(args)?;
-        let quick_model = QuickModel::of(Env::process(), &run.spec);
+        let quick_model = QuickModel::of(env, &run.spec);
         return Ok((run, quick_model));
     };
     if times_steps {
-        load_backbone(Env::process(), &run.spec, supply(None), &mut to_stderr)?;
+        load_backbone(env, &run.spec, supply(None), &mut to_stderr)?;
     }
     Ok((run, quick_model))
 }
@@ -68,7 +70,7 @@ pub(crate) fn require_backbone(
     })?)
 }
 
-/// The same for a model file that the user has named.
+/// Gets the pretrained networks of a model file that the user has named.
 pub(crate) fn require_backbone_of_file(model: &Model) -> Result<(), CommandError> {
     let supply = Supply { is_users_choice: true, ..supply(None) };
     Ok(model
@@ -76,20 +78,22 @@ pub(crate) fn require_backbone_of_file(model: &Model) -> Result<(), CommandError
         .try_for_each(|spec| load_backbone(Env::process(), &spec, supply, &mut to_stderr))?)
 }
 
-/// The same for whichever model a run ends with: its own, its quick one, or both.
+/// Gets the pretrained networks of whichever model a run ends with: its own, its quick one, or both.
 pub(crate) fn require_backbones_of_run(spec: &Spec, network: &Config) -> Result<(), CommandError> {
-    load_backbone(Env::process(), spec, supply(Some(network)), &mut to_stderr)?;
+    let env = Env::process();
+    load_backbone(env, spec, supply(Some(network)), &mut to_stderr)?;
     let of_quick = spec.baseline().map(|baseline| &baseline.backbone);
     let load = |_: &mut dyn EventSink| of_quick.map(Backbone::cached).transpose();
-    Ok(with_backbone(Env::process(), supply(Some(network)), &mut to_stderr, load).map(drop)?)
+    Ok(with_backbone(env, supply(Some(network)), &mut to_stderr, load).map(drop)?)
 }
 
 /// Makes sure that the pretrained weights from which a model was tuned are here, if they are on the hub.
 pub(crate) fn require_initial_weights(spec: &Spec) -> Result<(), CommandError> {
+    let env = Env::process();
     let load = |_: &mut dyn EventSink| {
-        initial_weights(spec).as_ref().map(|id| weights_file(Env::process(), id)).transpose()
+        initial_weights(spec).as_ref().map(|id| weights_file(env, id)).transpose()
     };
-    Ok(with_backbone(Env::process(), supply(None), &mut to_stderr, load).map(drop)?)
+    Ok(with_backbone(env, supply(None), &mut to_stderr, load).map(drop)?)
 }
 
 pub(crate) fn to_stderr(event: &Event) {

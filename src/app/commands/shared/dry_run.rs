@@ -20,7 +20,7 @@ use crate::{
     train::pipeline::{budget::Budget, dry_run::dry_run},
 };
 
-/// That of the labels, in a pipe.
+/// The width of the labels, in a pipe.
 const WIDTH: usize = 10;
 
 pub(crate) fn run(
@@ -58,20 +58,29 @@ fn split(train: usize, test: usize) -> String {
 }
 
 fn print(report: &DryRun) {
-    let column = |ColumnUse { name, role }: &ColumnUse| format!("{}: {role}", shown(name));
-    list("columns", report.columns.iter().map(column));
-    let class =
-        |class: &ClassSize| format!("{}: {}", shown(&class.name), split(class.train, class.test));
+    list(
+        "columns",
+        report.columns.iter().map(|ColumnUse { name, role }| format!("{}: {role}", shown(name))),
+    );
+
     let count = report.classes.len();
     let (heading, learnt) = match report.task {
         Task::Regression => ("number", "for regression".to_owned()),
         Task::Multilabel => ("labels", format!("with {}", counted(count, "label"))),
         Task::Classification | _ => ("classes", format!("in {}", counted(count, "class"))),
     };
-    list(heading, report.classes.iter().map(class));
+    list(
+        heading,
+        report.classes.iter().map(|ClassSize { name, train, test, .. }| {
+            format!("{}: {}", shown(name), split(*train, *test))
+        }),
+    );
     let samples = split(report.train as usize, report.test as usize);
     field("split", WIDTH, &format!("{samples}, {learnt}"));
-    report.remarks.iter().for_each(|remark| field("note", WIDTH, remark));
+    for remark in &report.remarks {
+        field("note", WIDTH, remark);
+    }
+
     let model = match (&report.features, report.tune) {
         (Some(features), true) => {
             format!("a fine-tuned network, and a quick model on the features of {features}")
@@ -81,15 +90,17 @@ fn print(report: &DryRun) {
         (None, false) => "trained without a pretrained network".to_owned(),
     };
     field("model", WIDTH, &model);
-    let download = |Download { name, bytes }: &Download| {
+    let downloads = report.downloads.iter().map(|Download { name, bytes }| {
         format!("{name} ({})", bytes.map_or("size unknown".to_owned(), megabytes))
-    };
+    });
     let none = report.downloads.is_empty().then(|| "none".to_owned());
-    list("downloads", report.downloads.iter().map(download).chain(none));
+    list("downloads", downloads.chain(none));
     let time = report.seconds.map_or("unknown until the network is here".to_owned(), |seconds| {
         format!("about {} on this machine alone", duration(seconds.max(1.0)))
     });
     field("time", WIDTH, &time);
-    report.notes.iter().for_each(|note| field("note", WIDTH, note));
+    for note in &report.notes {
+        field("note", WIDTH, note);
+    }
     field("next", WIDTH, "nothing was started; leave --dry-run out to train");
 }

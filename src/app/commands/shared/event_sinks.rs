@@ -50,10 +50,10 @@ pub(crate) fn event_sinks(
     let mut sink = view;
     if let Some(path) = &output.log {
         sink = Box::new(Logged::to_file(sink, path)?);
-    } else if let Some(runs) = StateDir::of_user().ok().filter(|_| is_default_store) {
+    } else if is_default_store && let Ok(runs) = StateDir::of_user() {
         sink = Box::new(Logged::kept(sink, runs));
     }
-    if let Some(runs) = StateDir::of_user().ok().filter(|_| is_default_store) {
+    if is_default_store && let Ok(runs) = StateDir::of_user() {
         sink = Box::new(SummaryWriter::new(sink, runs));
     }
     if let Some(site) = site {

@@ -14,13 +14,13 @@ use crate::{
 impl NetworkArgs {
     /// An empty list means all interfaces.
     pub(crate) fn listen(&self) -> Result<Vec<SocketAddr>, CommandError> {
-        let read = |text: &String| {
+        let addresses = self.listen.iter().map(|text| {
             ffp2p_net::parse_listen(text).ok_or_else(|| {
                 let text = format!("--listen {text}: write IP:PORT, and [IP]:PORT for IPv6");
                 CommandError::Usage(text)
             })
-        };
-        self.listen.iter().map(read).collect()
+        });
+        addresses.collect()
     }
 
     /// A named folder must be usable.

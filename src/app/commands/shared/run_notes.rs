@@ -38,7 +38,7 @@ const NO_SCORE: &str =
 pub(crate) struct RunNotes {
     sink: Box<dyn EventSink>,
     is_json: bool,
-    /// These follow `ready`, which scripts expect first.
+    /// The notes that follow `ready`, which scripts expect first.
     first: Vec<Note>,
     quick_score: Option<Event>,
     last: Vec<Note>,
@@ -67,7 +67,7 @@ fn baseline_in_words(Metrics { metrics, baseline, .. }: &Metrics) -> Note {
 struct PendingVerdict {
     verdict: Verdict,
     last_epoch: u64,
-    /// That of the last epoch, once it is known.
+    /// The accuracy of the last epoch, once it is known.
     accuracy: Option<f64>,
 }
 
@@ -114,10 +114,14 @@ impl RunNotes {
 
     /// Suggests `--tune` at the end, or compares its result with the quick model.
     pub(crate) fn judge_photos(&mut self, given: &RunConfig, run: &Run, threads: usize) {
-        self.first.extend(baseline_note(Env::process(), run));
-        self.quick_score = baseline_score(Env::process(), run);
-        self.verdict = Verdict::of(Env::process(), given, run, threads)
-            .map(|verdict| PendingVerdict { verdict, last_epoch: run.spec.epochs, accuracy: None });
+        let env = Env::process();
+        self.first.extend(baseline_note(env, run));
+        self.quick_score = baseline_score(env, run);
+        self.verdict = Verdict::of(env, given, run, threads).map(|verdict| PendingVerdict {
+            verdict,
+            last_epoch: run.spec.epochs,
+            accuracy: None,
+        });
     }
 
     /// Says at the end what the accuracy hides.
@@ -197,7 +201,9 @@ impl RunNotes {
     }
 
     fn emit(&mut self, notes: impl IntoIterator<Item = Note>) {
-        notes.into_iter().for_each(|note| self.sink.take_note(note));
+        for note in notes {
+            self.sink.take_note(note);
+        }
     }
 }
 
@@ -218,9 +224,12 @@ impl EventSink for RunNotes {
             pending.accuracy = Some(*softmax_accuracy);
         } else if matches!(event, Event::Done { .. }) {
             self.begin_verdict();
-            self.last.extend(self.has_unused_data.then(|| Note::new(UNUSED)));
+            if self.has_unused_data {
+                self.last.push(Note::new(UNUSED));
+            }
         }
         self.has_unused_data &= !matches!(event, Event::Training { .. });
+
         if let Some((epoch, counts)) = ClassCounts::of_event(event)
             && let Some(spec) = self.unexplained.take_if(|spec| spec.epochs == epoch)
         {
@@ -241,6 +250,7 @@ impl EventSink for RunNotes {
         {
             self.last.insert(0, baseline_in_words(test));
         }
+
         // A node that stays computes the matrix after it is done.
         let is_end = self.is_done || matches!(event, Event::Done { .. } | Event::Stopped(_));
         let mut notes = if is_end { std::mem::take(&mut self.last) } else { Vec::new() };
@@ -251,8 +261,11 @@ impl EventSink for RunNotes {
         self.is_done |= matches!(event, Event::Done { .. });
         if matches!(event, Event::Ready { .. }) {
             notes.append(&mut self.first);
-            self.quick_score.take().iter().for_each(|score| self.sink.on_event(score));
+            if let Some(score) = self.quick_score.take() {
+                self.sink.on_event(&score);
+            }
         }
+
         // With the next regular event, so that they follow the node's own notes and are the last lines on the screen.
         if self.is_done && self.stays.is_some() && matches!(event, Event::Traffic { .. }) {
             notes.extend(
@@ -270,8 +283,10 @@ impl EventSink for RunNotes {
 impl Drop for RunNotes {
     /// A command that ends by itself waits for the comparison. A node that stays was told to stop.
     fn drop(&mut self) {
-        let comparison = self.comparison.take().filter(|_| self.stays.is_none());
-        match comparison.and_then(|thread| thread.join().ok()) {
+        if self.stays.is_some() {
+            return;
+        }
+        match self.comparison.take().and_then(|thread| thread.join().ok()) {
             Some(message) if self.is_json => view::remark(&message),
             message => self.emit(message.map(Note::new)),
         }

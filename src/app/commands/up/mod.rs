@@ -54,6 +54,7 @@ const WRONG_INPUT: i32 = 2;
 const DEFAULT_OUT: &str = "model.safetensors";
 
 pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
+    let env = Env::process();
     let UpArgs { nodes, node: mut args } = args;
     if !(1..=MAX_NODES).contains(&nodes) {
         return Err(CommandError::Usage(format!("--nodes {nodes}: choose 1 to {MAX_NODES}")));
@@ -62,7 +63,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     // A wrong spec is reported once, here, not by every node.
     let job = args.job(args.spec.clone().read()?);
     if args.output.dry_run {
-        return dry_run::run(&job, &args.output, job.budget(Env::process(), false));
+        return dry_run::run(&job, &args.output, job.budget(env, false));
     }
 
     let signals = Signals::listen()?;
@@ -82,13 +83,13 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     let network = args.network.node_with(secret.as_deref())?;
     sink.expect_within(job.time);
     // The ticket holds the run's place until the nodes have recorded it.
-    let PreparedJob { config: given, run, scope, announcement, ticket: _ticket, .. } = runtime
-        .block_on(async { job.prepare(Env::process(), Mode::Children(&network), &mut *sink) })?;
+    let PreparedJob { config: given, run, scope, announcement, ticket: _ticket, .. } =
+        runtime.block_on(async { job.prepare(env, Mode::Children(&network), &mut *sink) })?;
     let spec = run.spec.clone();
     if args.output.out.is_none() {
         args.output.out = Some(default_out(&spec, &mut *sink)?);
     }
-    report_duration(Env::process(), &mut *sink, &run, Pool::default_threads(1));
+    report_duration(env, &mut *sink, &run, Pool::default_threads(1));
     if let Some(exposure) = exposure_note(&spec, &network) {
         note(&mut *sink, exposure);
     }
@@ -109,10 +110,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     if let Some(name) = &args.name {
         notes.invite(name);
     }
-    notes.earlier_run(notes_on_earlier_run(
-        &Catalogue::of(Env::process()),
-        &entry_for(&given, &run, scope),
-    ));
+    notes.earlier_run(notes_on_earlier_run(&Catalogue::of(env), &entry_for(&given, &run, scope)));
     notes.machine_limit(&given, &run);
     notes.explain_score(&run);
     notes.judge_photos(&given, &run, Pool::default_threads(1));

@@ -176,17 +176,15 @@ fn qr_code(text: &str) -> Vec<String> {
 
 /// The seconds that training will take, and the download that it needs first.
 pub(super) fn estimate(project: &Project) -> Result<Value, PageError> {
+    let env = Env::process();
     let (encoder, text_seconds) = project.text_encoding().unzip();
     let seconds = project.estimate_with(text_seconds)?;
 
     let weights = project.next_weights(Fallback::Refused);
-    let missing = if project.needs_backbone() {
-        missing_networks(Env::process(), &weights)
-    } else {
-        Vec::new()
-    };
+    let missing =
+        if project.needs_backbone() { missing_networks(env, &weights) } else { Vec::new() };
     let files: Vec<HubFile> = missing.iter().filter_map(HubFile::of).collect();
-    let encoder = encoder.and_then(|id| missing_networks(Env::process(), &id).pop());
+    let encoder = encoder.and_then(|id| missing_networks(env, &id).pop());
     let download = if weights == siglip() && !missing.is_empty() {
         Some(SIGLIP_DOWNLOAD.to_owned())
     } else if !files.is_empty() {

@@ -57,13 +57,14 @@ impl RunRow {
     }
 
     pub(crate) fn from_solo(job: &SoloJob) -> Self {
-        let kept = job.run().and_then(|id| Catalogue::of(Env::process()).state().run(id));
+        let env = Env::process();
+        let kept = job.run().and_then(|id| Catalogue::of(env).state().run(id));
         Self {
             id: job.run(),
             name: job.state.name.clone(),
             state: if job.run().is_some() { "training" } else { "preparing" },
             percent_done: job.state.percent,
-            quality: kept.and_then(|kept| Summary::of(Env::process(), &kept).quality()),
+            quality: kept.and_then(|kept| Summary::of(env, &kept).quality()),
             machines: 1,
             age_seconds: Some(job.age_seconds()),
         }

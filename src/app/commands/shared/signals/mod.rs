@@ -68,7 +68,7 @@ struct Dispatcher {
     stops: u32,
     /// The time of the last stop.
     last: Option<Instant>,
-    /// Also applies to a node that starts later.
+    /// A pause also applies to a node that starts later.
     paused: bool,
 }
 
@@ -101,10 +101,12 @@ impl Dispatcher {
             self.pause(request == Request::Pause);
             return true;
         }
-        let is_same = |last| request == Request::Hangup || now.duration_since(last) < DEBOUNCE;
-        if self.last.is_some_and(is_same) {
+        if let Some(last) = self.last
+            && (request == Request::Hangup || now.duration_since(last) < DEBOUNCE)
+        {
             return true;
         }
+
         self.last = Some(now);
         self.stops += 1;
         match &self.listener {
@@ -127,7 +129,7 @@ impl Signals {
         Self::start(false)
     }
 
-    /// The same for a node. An earlier `ffp2p pause` holds for it, and a pause covers all work of the process.
+    /// Installs the handlers for a node. An earlier `ffp2p pause` holds for it, and a pause covers all work of the process.
     pub(crate) fn listen_as_node() -> Result<Self, CommandError> {
         Self::start(true)
     }
@@ -140,6 +142,7 @@ impl Signals {
             let _inside = runtime.enter();
             Sources::new().map_err(refused)?
         };
+
         let dispatcher = Arc::new(Mutex::new(Dispatcher::of(Listener::Nobody)));
         let shared = Arc::clone(&dispatcher);
         let mut pauses = PauseFile::new(is_node);
@@ -147,6 +150,7 @@ impl Signals {
         dispatcher.lock().pause(starts_paused);
         let control = Env::process().control().clone();
         control.set_paused(starts_paused);
+
         let thread = std::thread::spawn(move || {
             runtime.block_on(async {
                 while let Some(request) = tokio::select! {

@@ -37,14 +37,14 @@ fn folder() -> io::Result<PathBuf> {
 
 /// Whether a file is some host's pause file, or one of the locks beside it.
 pub(crate) fn is_pause_file(name: &str, path: &Path) -> bool {
-    let has_word = || {
-        path.metadata().is_ok_and(|file| file.is_file() && file.len() <= MAX_BYTES)
-            && fs::read_to_string(path).is_ok_and(|text| {
-                text.split_once(" SystemTime")
-                    .is_some_and(|(word, _)| [PAUSE, RESUME].contains(&word))
-            })
-    };
-    name == NAME || name.starts_with(NAME) && has_word() || is_lock(name, path)
+    name == NAME || (name.starts_with(NAME) && has_word(path)) || is_lock(name, path)
+}
+
+fn has_word(path: &Path) -> bool {
+    path.metadata().is_ok_and(|file| file.is_file() && file.len() <= MAX_BYTES)
+        && fs::read_to_string(path).is_ok_and(|text| {
+            text.split_once(" SystemTime").is_some_and(|(word, _)| [PAUSE, RESUME].contains(&word))
+        })
 }
 
 /// Asks this user's nodes to pause or to resume, and returns how many are running.
@@ -68,7 +68,10 @@ pub(super) struct PauseFile {
 impl PauseFile {
     pub(super) fn new(is_node: bool) -> Self {
         let folder = folder().ok();
-        let path = folder.as_deref().filter(|_| is_node).map(|folder| own_file(folder, NAME));
+        let path = match &folder {
+            Some(folder) if is_node => Some(own_file(folder, NAME)),
+            _ => None,
+        };
         let node_lock = path.as_deref().and_then(register);
         let mut file = Self { folder, path, seen: None, _node_lock: node_lock };
         file.seen = file.read();
@@ -82,13 +85,15 @@ impl PauseFile {
     fn read(&mut self) -> Option<Vec<u8>> {
         let folder = self.folder.as_deref().filter(|folder| folder.exists())?;
         let path = self.path.get_or_insert_with(|| own_file(folder, NAME));
-        path.is_file().then(|| fs::read(path).ok())?
+        if path.is_file() { fs::read(path).ok() } else { None }
     }
 
     pub(super) async fn next(&mut self) -> Request {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            if let Some(now) = self.read().filter(|now| Some(now) != self.seen.as_ref()) {
+            if let Some(now) = self.read()
+                && Some(&now) != self.seen.as_ref()
+            {
                 self.seen = Some(now);
                 return if self.is_paused() { Request::Pause } else { Request::Resume };
             }
@@ -96,34 +101,34 @@ impl PauseFile {
     }
 }
 
-// FOLDED: Counts the nodes that watch a pause file. Each locks a file beside it, which the system releases even after a kill.
-
 /// Further nodes pause too, but are not counted.
 const MAX_NODES: usize = 256;
 
-fn names() -> impl Iterator<Item = String> {
+fn lock_names() -> impl Iterator<Item = String> {
     (0..MAX_NODES).map(|number| format!("node-{number}.lock"))
 }
 
 /// The locks beside `pause-HOST` end in `-HOST` too.
-fn paths(pause_file: &Path) -> impl Iterator<Item = PathBuf> {
+fn lock_paths(pause_file: &Path) -> impl Iterator<Item = PathBuf> {
     let name = pause_file.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let host = name.find('-').map_or("", |dash| &name[dash..]);
-    names().map(move |name| pause_file.with_file_name(name + host))
+    lock_names().map(move |name| pause_file.with_file_name(name + host))
 }
 
-pub(super) fn is_lock(name: &str, path: &Path) -> bool {
-    let is_empty = || path.metadata().is_ok_and(|file| file.is_file() && file.len() == 0);
-    names().any(|own| {
-        name.strip_prefix(&own)
-            .is_some_and(|host| host.is_empty() || host.starts_with('-') && is_empty())
+fn is_lock(name: &str, path: &Path) -> bool {
+    lock_names().any(|own| match name.strip_prefix(&own) {
+        Some("") => true,
+        Some(host) if host.starts_with('-') => {
+            path.metadata().is_ok_and(|file| file.is_file() && file.len() == 0)
+        }
+        _ => false,
     })
 }
 
 /// This process counts until the lock is dropped. `None` if the folder cannot be used.
-pub(super) fn register(pause_file: &Path) -> Option<LockedFile> {
+fn register(pause_file: &Path) -> Option<LockedFile> {
     create_private_folder(pause_file.parent()?).ok()?;
-    for path in paths(pause_file) {
+    for path in lock_paths(pause_file) {
         match LockedFile::try_lock(open_private_file(&path).ok()?) {
             Err(TryLockError::WouldBlock) => {}
             lock => return lock.ok(),
@@ -132,9 +137,11 @@ pub(super) fn register(pause_file: &Path) -> Option<LockedFile> {
     None
 }
 
-pub(super) fn count(pause_file: &Path) -> usize {
-    let open = |path| File::options().read(true).write(true).open(path).ok();
-    let locks = paths(pause_file).filter_map(open).map(LockedFile::try_lock);
+/// Counts the nodes that watch a pause file. Each locks a file beside it, which the system releases even after a kill.
+fn count(pause_file: &Path) -> usize {
+    let files = lock_paths(pause_file)
+        .filter_map(|path| File::options().read(true).write(true).open(path).ok());
+    let locks = files.map(LockedFile::try_lock);
     locks.filter(|lock| matches!(lock, Err(TryLockError::WouldBlock))).count()
 }
 
