@@ -29,6 +29,9 @@ const NAME: &str = "pause";
 /// More than a word and a time take.
 const MAX_BYTES: u64 = 128;
 
+/// Windows counts time from 1601, which is this long before 1970.
+const WINDOWS_EPOCH: Duration = Duration::from_secs(11_644_473_600);
+
 fn folder() -> io::Result<PathBuf> {
     let mut folder = folders::runs()?;
     folder.pop();
@@ -47,12 +50,24 @@ fn has_word(path: &Path) -> bool {
         })
 }
 
+/// The time makes each request differ from the last. Every version knows the file by the word and `SystemTime`.
+fn content(word: &str, time: SystemTime) -> String {
+    let since_1970 = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    if cfg!(windows) {
+        let intervals = (since_1970 + WINDOWS_EPOCH).as_nanos() / 100;
+        format!("{word} SystemTime {{ intervals: {intervals} }}\n")
+    } else {
+        let (seconds, nanos) = (since_1970.as_secs(), since_1970.subsec_nanos());
+        format!("{word} SystemTime {{ tv_sec: {seconds}, tv_nsec: {nanos} }}\n")
+    }
+}
+
 /// Asks this user's nodes to pause or to resume, and returns how many are running.
 pub(crate) fn ask_nodes(paused: bool) -> io::Result<usize> {
     let path = own_file(&folder()?, NAME);
     let word = if paused { PAUSE } else { RESUME };
     path.parent().map_or(Ok(()), create_private_folder)?;
-    replace_private(&path, format!("{word} {:?}\n", SystemTime::now()).as_bytes())?;
+    replace_private(&path, content(word, SystemTime::now()).as_bytes())?;
     Ok(count(&path))
 }
 
@@ -148,6 +163,17 @@ fn count(pause_file: &Path) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_content_is_that_of_earlier_versions() {
+        let time = SystemTime::UNIX_EPOCH + Duration::new(7, 500);
+        let expected = if cfg!(windows) {
+            "paused SystemTime { intervals: 116444736070000005 }\n"
+        } else {
+            "paused SystemTime { tv_sec: 7, tv_nsec: 500 }\n"
+        };
+        assert_eq!(content(PAUSE, time), expected);
+    }
 
     #[test]
     fn only_live_nodes_count_and_their_files_are_reused() {
