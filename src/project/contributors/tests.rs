@@ -94,8 +94,7 @@ fn names_files_and_contributors_are_bounded() {
     assert!(project.enrol(&"f".repeat(16), "pc", Kind::Guest).is_err());
     let photo = send(&project, &all[0], &ids[0], 1).unwrap();
     project.admit_staged().unwrap();
-    let file =
-        fs::File::options().write(true).open(project.class_path("train", "ants").join(photo));
+    let file = File::options().write(true).open(project.class_path("train", "ants").join(photo));
     file.unwrap().set_len(128 << 20).unwrap();
     assert!(
         send(&project, &all[0], &ids[0], 2).is_err() && send(&project, &all[1], &ids[0], 2).is_ok()
