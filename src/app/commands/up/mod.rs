@@ -39,7 +39,10 @@ use crate::{
     system::{naming::run_name, pool::Pool},
     train::{
         advice::report_duration,
-        config::repeated::{entry_for, notes_on_earlier_run},
+        config::{
+            RunConfig,
+            repeated::{entry_for, notes_on_earlier_run},
+        },
         pipeline::fine_tuning::advice::exposure_note,
     },
 };
@@ -120,11 +123,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
         notes.replay(&args.output, &spec, args.store.is_none());
     }
 
-    let mut flags = given.to_flags();
-    flags.push(format!("--chosen={}", spec.run_id()));
-    if is_apart {
-        flags.push("--apart".to_owned());
-    }
+    let flags = node_flags(&given, &spec, is_apart);
     let launch = Launch { args: &args, spec: flags, secret, prepared: notes.gauge().prepared() };
     runtime.block_on(watch(&launch, nodes, &signals, Box::new(notes)))?;
     if let Some(site) = site
@@ -133,6 +132,16 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
         runtime.block_on(serve_while_watched(&site, &signals));
     }
     Ok(())
+}
+
+/// The flags that make each node choose this run.
+fn node_flags(given: &RunConfig, spec: &Spec, is_apart: bool) -> Vec<String> {
+    let mut flags = given.to_flags();
+    flags.push(format!("--chosen={}", spec.run_id()));
+    if is_apart {
+        flags.push("--apart".to_owned());
+    }
+    flags
 }
 
 /// Prepares the file for the model if `--out` is missing. The user did not name it, so a failure is not a usage error.
