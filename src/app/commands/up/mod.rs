@@ -39,7 +39,10 @@ use crate::{
     system::{naming::run_name, pool::Pool},
     train::{
         advice::report_duration,
-        config::repeated::{entry_for, notes_on_earlier_run},
+        config::{
+            RunConfig,
+            repeated::{entry_for, notes_on_earlier_run},
+        },
         prepare::fine_tuning::advice::exposure_note,
     },
 };
@@ -54,6 +57,7 @@ const WRONG_INPUT: i32 = 2;
 const DEFAULT_OUT: &str = "model.safetensors";
 
 pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
+    let env = Env::process();
     let UpArgs { nodes, node: mut args } = args;
     if !(1..=MAX_NODES).contains(&nodes) {
         return Err(CommandError::Usage(format!("--nodes {nodes}: choose 1 to {MAX_NODES}")));
@@ -62,7 +66,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     // A wrong spec is reported once, here, not by every node.
     let job = args.job(args.spec.clone().read()?);
     if args.output.dry_run {
-        return dry_run::run(&job, &args.output, job.budget(Env::process(), false));
+        return dry_run::run(&job, &args.output, job.budget(env, false));
     }
 
     let signals = Signals::listen()?;
@@ -82,13 +86,13 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     let network = args.network.node_with(secret.as_deref())?;
     sink.expect_within(job.time);
     // The ticket holds the run's place until the nodes have recorded it.
-    let PreparedJob { config: given, run, scope, announcement, ticket: _ticket, .. } = runtime
-        .block_on(async { job.prepare(Env::process(), Mode::Children(&network), &mut *sink) })?;
+    let PreparedJob { config: given, run, scope, announcement, ticket: _ticket, .. } =
+        runtime.block_on(async { job.prepare(env, Mode::Children(&network), &mut *sink) })?;
     let spec = run.spec.clone();
     if args.output.out.is_none() {
         args.output.out = Some(default_out(&spec, &mut *sink)?);
     }
-    report_duration(Env::process(), &mut *sink, &run, Pool::default_threads(1));
+    report_duration(env, &mut *sink, &run, Pool::default_threads(1));
     if let Some(exposure) = exposure_note(&spec, &network) {
         note(&mut *sink, exposure);
     }
@@ -109,10 +113,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     if let Some(name) = &args.name {
         notes.invite(name);
     }
-    notes.earlier_run(notes_on_earlier_run(
-        &Catalogue::of(Env::process()),
-        &entry_for(&given, &run, scope),
-    ));
+    notes.earlier_run(notes_on_earlier_run(&Catalogue::of(env), &entry_for(&given, &run, scope)));
     notes.machine_limit(&given, &run);
     notes.explain_score(&run);
     notes.judge_photos(&given, &run, Pool::default_threads(1));
@@ -122,11 +123,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
         notes.replay(&args.output, &spec, args.store.is_none());
     }
 
-    let mut flags = given.to_flags();
-    flags.push(format!("--chosen={}", spec.run_id()));
-    if is_apart {
-        flags.push("--apart".to_owned());
-    }
+    let flags = node_flags(&given, &spec, is_apart);
     let launch = Launch { args: &args, spec: flags, secret, prepared: notes.gauge().prepared() };
     runtime.block_on(watch(&launch, nodes, &signals, Box::new(notes)))?;
     if let Some(site) = site
@@ -135,6 +132,16 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
         runtime.block_on(serve_while_watched(&site, &signals));
     }
     Ok(())
+}
+
+/// The flags that make each node choose this run.
+fn node_flags(given: &RunConfig, spec: &Spec, is_apart: bool) -> Vec<String> {
+    let mut flags = given.to_flags();
+    flags.push(format!("--chosen={}", spec.run_id()));
+    if is_apart {
+        flags.push("--apart".to_owned());
+    }
+    flags
 }
 
 /// Prepares the file for the model if `--out` is missing. The user did not name it, so a failure is not a usage error.

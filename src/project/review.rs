@@ -3,8 +3,6 @@
 //! A model agrees with the labels that it was trained on, right or wrong. So each training photo is judged by a model
 //! that has not seen it (cross-validation). That takes seconds on features; on pixels, only test photos are judged.
 
-mod cross_validation;
-
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
@@ -13,21 +11,22 @@ use std::{
 use ffp2p_files::atomic_file;
 use serde::{Deserialize, Serialize};
 
-use self::cross_validation::{Answer, Judged};
 use super::{
     error::{ProjectError, failed, refused},
     folder::Project,
+    names::contributor_of,
     trained::Trained,
 };
 use crate::{
-    data::{FileHash, Reading},
+    data::{Data, FileHash, folds},
     env::Env,
     events::{EventSink, Stage, progress::Progress},
-    model::{Explanation, Model},
-    train::prepare,
+    model::{Explanation, Model, Prediction},
+    spec::SampleForm,
+    train::prepare::cross_validation::{CrossValidation, judge_folds},
 };
 
-const FILE: &str = "review.json";
+const REVIEW_FILE: &str = "review.json";
 
 const DIVIDED_SERIES: &str = "an earlier version tested each frame of a series on its own, so the accuracy may be too high (train again)";
 
@@ -63,6 +62,119 @@ struct Review {
     warning: Option<String>,
 }
 
+/// The score of each training, so that a user sees whether a change has helped.
+const HISTORY_FILE: &str = "history.json";
+
+/// A further entry replaces the oldest.
+const MAX_TRAININGS: usize = 50;
+
+/// The review of one model.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub(crate) struct PastScore {
+    /// The hash of the model.
+    pub(crate) model: String,
+    /// The photos that it got right, and all that were judged.
+    pub(crate) right: usize,
+    pub(crate) of: usize,
+}
+
+impl PastScore {
+    pub(crate) fn percent(&self) -> f64 {
+        100.0 * self.right as f64 / self.of.max(1) as f64
+    }
+}
+
+/// With fewer contributors, leaving one out leaves too little to learn from.
+const MIN_FOR_UNSEEN: usize = 3;
+/// Models that are trained without some contributors, at most. With more contributors, each leaves several out.
+const MAX_FOLDS: usize = 6;
+
+/// The class that a model sees in a photo.
+#[derive(Clone)]
+struct Answer {
+    class_id: String,
+    probability: f32,
+}
+
+fn answer(ids: &[String], prediction: &Prediction) -> Answer {
+    let class_id = ids.get(prediction.label).cloned().unwrap_or_default();
+    Answer { class_id, probability: prediction.confidence() }
+}
+
+#[derive(Default)]
+struct Judged {
+    answers: BTreeMap<FileHash, Answer>,
+    warning: Option<String>,
+}
+
+/// The model and the data each have their own order of class ids.
+fn cross_validate(
+    env: &Env,
+    model: &Model,
+    model_ids: &[String],
+    data: &Data,
+    data_ids: &[String],
+    sink: &mut dyn EventSink,
+) -> Result<Judged, ProjectError> {
+    let pool = env.pool();
+    let (_, test_files) = data.files().split_at(data.train_split().count());
+    if !SampleForm::of(data).has_samples_of(&model.spec.form) {
+        return refused("the photos have another size than the model's; train again");
+    }
+
+    let answers = model.test_probabilities(env, data, &pool)?;
+    let mut all: BTreeMap<_, _> = test_files
+        .iter()
+        .zip(answers.rows())
+        .map(|(file, row)| (*file, answer(model_ids, &model.prediction(row.to_vec()))))
+        .collect();
+
+    let mut warning = data.fold_warning().map(ToString::to_string);
+    if let Some(found) = CrossValidation::new(data) {
+        for fold in judge_folds::<ProjectError>(env, &found.data, &found.folds, sink) {
+            all.extend(
+                fold?.iter().map(|judged| (judged.file, answer(data_ids, &judged.prediction))),
+            );
+        }
+        warning = warning.or(found.warning);
+    }
+    Ok(Judged { answers: all, warning })
+}
+
+/// Whether each photo is recognised by a model that saw none of its contributor's. `photos` has their names and hashes.
+fn leave_contributors_out(
+    env: &Env,
+    data: &Data,
+    photos: &[(String, FileHash)],
+    sink: &mut dyn EventSink,
+) -> BTreeMap<String, bool> {
+    let owners: BTreeSet<_> = photos.iter().map(|(name, _)| contributor_of(name)).collect();
+    if owners.len() < MIN_FOR_UNSEEN || data.backbone().is_none() {
+        return BTreeMap::new();
+    }
+
+    let numbers: BTreeMap<_, u32> = owners.into_iter().zip(0..).collect();
+    let owner_of: BTreeMap<_, _> =
+        photos.iter().map(|(name, file)| (file, numbers[&contributor_of(name)])).collect();
+    let data = data.with_all_for_training();
+    let groups: Vec<u32> =
+        data.files().iter().map(|file| owner_of.get(file).copied().unwrap_or(0)).collect();
+
+    let mut is_right = BTreeMap::new();
+    for fold in judge_folds::<ProjectError>(
+        env,
+        &data,
+        &Vec::from_iter(folds(data.train_split().labels(), &groups, MAX_FOLDS)),
+        sink,
+    ) {
+        // The others may have too few photos to learn from; this contributor then gets no figure.
+        for judged in fold.unwrap_or_default() {
+            is_right.insert(judged.file, judged.prediction.label == judged.label);
+        }
+    }
+    photos.iter().filter_map(|(name, file)| Some((name.clone(), *is_right.get(file)?))).collect()
+}
+
 impl Project {
     /// A guess for each photo that the model was trained or tested on, by its name. It is computed once for each model,
     /// and is empty if the project changed before that.
@@ -88,6 +200,7 @@ impl Project {
             None if trained.is_changed() => Review::default(),
             None => self.compute_review(&trained, sink)?,
         };
+
         let names = trained.names();
         let ids = trained.class_ids();
         let named = trained.photos().filter_map(|(photo, truth)| {
@@ -101,7 +214,7 @@ impl Project {
         Ok(named.collect())
     }
 
-    /// After [`Project::review`]; empty with fewer than three contributors.
+    /// After [`Project::review`]: which photos a model knows without their contributor. Empty with fewer than three contributors.
     pub(super) fn unseen_review(&self) -> Result<BTreeMap<String, bool>, ProjectError> {
         Ok(self.kept_review(&self.model()?).unwrap_or_default().unseen)
     }
@@ -109,8 +222,7 @@ impl Project {
     /// After [`Project::review`]: why its accuracy may be too high.
     pub(crate) fn review_warning(&self, model: &Model) -> Option<String> {
         let review = self.kept_review(model)?;
-        let has_series = || review.guesses.keys().any(|photo| photo.contains("frame"));
-        if !review.keeps_groups && has_series() {
+        if !review.keeps_groups && review.guesses.keys().any(|photo| photo.contains("frame")) {
             return Some(DIVIDED_SERIES.to_owned());
         }
         review.warning
@@ -130,7 +242,7 @@ impl Project {
         )
     }
 
-    /// The share of those that it gets right.
+    /// The share of the review's photos that a model on features gets right.
     pub(crate) fn quick_accuracy(&self) -> Option<f64> {
         let results = self.quick_results()?;
         Some(results.values().filter(|is_right| **is_right).count() as f64 / results.len() as f64)
@@ -141,8 +253,9 @@ impl Project {
     }
 
     fn review_of(&self, model: &str) -> Option<Review> {
-        let kept: Review = serde_json::from_slice(&fs::read(self.path().join(FILE)).ok()?).ok()?;
-        Some(kept).filter(|review| review.model == model)
+        let kept: Review =
+            serde_json::from_slice(&fs::read(self.path().join(REVIEW_FILE)).ok()?).ok()?;
+        (kept.model == model).then_some(kept)
     }
 
     /// After [`Project::review`]: the id of the class that the model with this hash sees in each photo.
@@ -158,36 +271,36 @@ impl Project {
     }
 
     pub(super) fn hashed_photos_in(&self, folder: &str) -> Vec<(String, FileHash)> {
-        let hashed = |(name, file)| Some((name, *blake3::hash(&fs::read(file).ok()?).as_bytes()));
-        self.files(folder).into_iter().filter_map(hashed).collect()
+        self.files(folder)
+            .into_iter()
+            .filter_map(|(name, file)| {
+                Some((name, *blake3::hash(&fs::read(file).ok()?).as_bytes()))
+            })
+            .collect()
     }
 
     /// The training photos that are most like the explained one, as far as they can be read. Only a quick model can tell.
     pub(crate) fn nearest_photos(&self, model: &Model, explanation: &Explanation) -> Vec<String> {
-        let read = |spec| {
-            prepare::read_for(
-                Env::process(),
-                &spec,
-                &self.source(),
-                Reading::default(),
-                &mut |_: &_| (),
-            )
-        };
-        let Some(Ok(data)) = model.quick_spec().map(read) else { return Vec::new() };
+        let Some(spec) = model.quick_spec() else { return Vec::new() };
+        let Ok(data) = self.read_for(&spec) else { return Vec::new() };
+
         let photos = self.hashed_photos();
-        let name = |sample: usize| {
-            let file = data.files().get(sample)?;
-            photos.iter().find(|(_, hash)| hash == file).map(|(name, _)| name.clone())
-        };
-        explanation.nearest(&data, Explanation::NEAREST).into_iter().filter_map(name).collect()
+        let names =
+            explanation.nearest(&data, Explanation::NEAREST).into_iter().filter_map(|sample| {
+                let file = data.files().get(sample)?;
+                photos.iter().find(|(_, hash)| hash == file).map(|(name, _)| name.clone())
+            });
+        names.collect()
     }
 
     /// On features, a review lists every photo.
     pub(super) fn has_review_of_other_photos(&self, model: &Model) -> bool {
+        if model.spec.form.backbone().is_none() {
+            return false;
+        }
         let photos: BTreeSet<_> =
             self.classes().into_iter().flat_map(|class| class.photos).collect();
-        let kept = model.spec.form.backbone().and_then(|_| self.kept_review(model));
-        kept.is_some_and(|kept| !kept.guesses.keys().eq(&photos))
+        self.kept_review(model).is_some_and(|kept| !kept.guesses.keys().eq(&photos))
     }
 
     fn compute_review(
@@ -195,42 +308,31 @@ impl Project {
         trained: &Trained,
         sink: &mut dyn EventSink,
     ) -> Result<Review, ProjectError> {
-        let progress = Progress::new(Env::process(), sink);
+        let env = Env::process();
+        let progress = Progress::new(env, sink);
+        // The environment of the process is never interrupted.
         _ = progress.begin(Stage::Review);
+
         let model = trained.model();
         let marks = self.marks();
-        let path = self.path().join(FILE);
-        let data = prepare::read_for(
-            Env::process(),
-            &model.spec,
-            &self.source(),
-            Reading::default(),
-            &mut |_: &_| (),
-        )?;
-        let id = |folder: &String| {
-            marks.iter().find(|mark| mark.folder == *folder).map(|mark| mark.id.clone())
-        };
-        let ids: Vec<_> =
-            data.names().iter().map(|folder| id(folder).unwrap_or_default()).collect();
-        let Judged { answers, warning } = progress.with_sink(|sink| {
-            cross_validation::cross_validate(
-                Env::process(),
-                model,
-                trained.class_ids(),
-                &data,
-                &ids,
-                sink,
-            )
-        })?;
+        let path = self.path().join(REVIEW_FILE);
+        let data = self.read_for(&model.spec)?;
+        let mut ids = Vec::new();
+        for folder in data.names().iter() {
+            let mark = marks.iter().find(|mark| mark.folder == *folder);
+            ids.push(mark.map(|mark| mark.id.clone()).unwrap_or_default());
+        }
+
+        let Judged { answers, warning } = progress
+            .with_sink(|sink| cross_validate(env, model, trained.class_ids(), &data, &ids, sink))?;
         let photos = self.hashed_photos();
         let guesses = photos.iter().filter_map(|(name, file)| {
             let Answer { class_id: class, probability } = answers.get(file)?.clone();
             Some((name.clone(), Guess { class, probability, label: 0, truth: 0 }))
         });
         let guesses = guesses.collect();
-        let unseen = progress.with_sink(|sink| {
-            cross_validation::leave_contributors_out(Env::process(), &data, &photos, sink)
-        });
+        let unseen = progress.with_sink(|sink| leave_contributors_out(env, &data, &photos, sink));
+
         let model = model.hash().to_string();
         let review = Review { model, guesses, unseen, keeps_groups: true, warning };
         if trained.is_changed() || marks != self.marks() {
@@ -238,10 +340,14 @@ impl Project {
         }
         atomic_file::replace(&path, &serde_json::to_vec(&review).unwrap_or_default())
             .map_err(failed(&path))?;
-        let is_right = |(photo, label): &(&String, usize)| {
-            review.guesses.get(*photo).map(|guess| &guess.class) == trained.class_ids().get(*label)
-        };
-        let right = trained.photos().filter(is_right).count();
+
+        let right = trained
+            .photos()
+            .filter(|(photo, label)| {
+                review.guesses.get(*photo).map(|guess| &guess.class)
+                    == trained.class_ids().get(*label)
+            })
+            .count();
         self.add_to_history(PastScore {
             model: review.model.clone(),
             right,
@@ -252,35 +358,10 @@ impl Project {
 
     pub(super) fn forget_review(&self) {
         // There may be none.
-        let _ = fs::remove_file(self.path().join(FILE));
+        let _ = fs::remove_file(self.path().join(REVIEW_FILE));
     }
-}
 
-// FOLDED: The score of each training, so that a user sees whether a change has helped.
-
-const HISTORY_FILE: &str = "history.json";
-
-/// A further entry replaces the oldest.
-const MAX_TRAININGS: usize = 50;
-
-/// The review of one model.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-pub(crate) struct PastScore {
-    /// The hash of the model.
-    pub(crate) model: String,
-    /// The photos that it got right, and all that were judged.
-    pub(crate) right: usize,
-    pub(crate) of: usize,
-}
-
-impl PastScore {
-    pub(crate) fn percent(&self) -> f64 {
-        100.0 * self.right as f64 / self.of.max(1) as f64
-    }
-}
-
-impl Project {
-    /// The oldest first.
+    /// The scores of its trainings, the oldest first.
     pub(crate) fn history(&self) -> Vec<PastScore> {
         serde_json::from_slice(&fs::read(self.path().join(HISTORY_FILE)).unwrap_or_default())
             .unwrap_or_default()
