@@ -13,6 +13,7 @@ use super::{answers::Answers, sorting::Sorting};
 use crate::{
     app::cli::PredictArgs,
     data::Spreadsheet,
+    env::Cancelled,
     model::{
         PredictError,
         bulk::{Answer, Inference, PhotoSink, PhotoSources, Session},
@@ -34,15 +35,15 @@ pub(super) fn answer(
     args: &PredictArgs,
     answers: &mut Answers,
     sorting: Option<&mut Sorting>,
-) -> Option<PhotoTable> {
+) -> Result<Option<PhotoTable>, Cancelled> {
     let table = args
         .out
         .as_ref()
         .map(|out| PhotoTable::new(out, answers.form().columns(), args.top.is_some()));
     let mut outputs =
         Outputs { inference: session.inference(), answers, sorting, has_inverted: false, table };
-    session.answer_photos(&PhotoSources::list(&args.files), &mut outputs);
-    outputs.table
+    session.answer_photos(&PhotoSources::list(&args.files), &mut outputs)?;
+    Ok(outputs.table)
 }
 
 impl PhotoSink for Outputs<'_> {

@@ -21,7 +21,7 @@ use super::shared::{
 use crate::{
     app::{cli::PredictArgs, view},
     data::is_container,
-    env::Env,
+    env::{Cancelled, Env},
     model::bulk::{Inference, Session},
     spec::{Spec, name_of},
     system::pool::Pool,
@@ -68,15 +68,21 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     open_journal(&mut session, &args);
     sharing.iter().for_each(|sharing| sharing.attach(&mut session));
     progress.mention_pause();
-    let (written, photo_table) = if is_table {
-        (rows::answer(&session, &args, &mut answers), None)
-    } else {
-        (None, images::answer(&session, &args, &mut answers, sorting.as_mut()))
-    };
+
+    let outcome = env.check().and_then(|()| {
+        Ok(if is_table {
+            (rows::answer(&session, &args, &mut answers)?, None)
+        } else {
+            (None, images::answer(&session, &args, &mut answers, sorting.as_mut())?)
+        })
+    });
     let computed = session.computed();
     progress.counter().clear();
     sharing.into_iter().for_each(Sharing::end);
-    env.check().map_err(|_| CommandError::Failed(DISK_FULL.to_owned()))?;
+    // Only `Progress` cancels, when the disk is full.
+    let (written, photo_table) =
+        outcome.map_err(|Cancelled| CommandError::Failed(DISK_FULL.to_owned()))?;
+
     let has_sorted = sorting.map_or(Ok(false), Sorting::finish)?;
     answers.print_summary(computed);
     let out = args.out.as_deref();

@@ -12,7 +12,7 @@ use crate::{
     app::{cli::PredictArgs, commands::shared::error::CommandError, view},
     backbone::FeaturesError,
     data::{Column, DataError, Hints, PredictionInput, PredictionRecord, listed_names},
-    env::Env,
+    env::{Cancelled, Env},
     model::{Model, RowAnswers, bulk::Session},
     text::shown_path,
 };
@@ -25,6 +25,8 @@ enum TableError {
     Write(#[from] io::Error),
     #[error(transparent)]
     Encode(#[from] FeaturesError),
+    #[error(transparent)]
+    Cancelled(#[from] Cancelled),
 }
 
 /// Returns how writing `--out` went, if there was anything to write.
@@ -32,7 +34,7 @@ pub(super) fn answer(
     session: &Session<'_>,
     args: &PredictArgs,
     answers: &mut Answers,
-) -> Option<io::Result<()>> {
+) -> Result<Option<io::Result<()>>, Cancelled> {
     let model = session.inference().model();
     let hints = Hints { date_order: args.date_order, ..model.spec.hints() };
     let mut written = None;
@@ -58,6 +60,7 @@ pub(super) fn answer(
         };
         match outcome {
             Ok(()) => written = Some(Ok(())),
+            Err(TableError::Cancelled(cancelled)) => return Err(cancelled),
             Err(TableError::Write(error)) => written = Some(Err(error)),
             Err(TableError::Read(error @ DataError::Absent { .. }))
                 if model.spec.form.has_texts() =>
@@ -67,7 +70,7 @@ pub(super) fn answer(
             Err(error) => answers.fail(&shown_path(file), &error.to_string()),
         }
     }
-    written
+    Ok(written)
 }
 
 /// One row, of which only the texts are given.

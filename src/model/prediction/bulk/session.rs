@@ -25,8 +25,11 @@ use super::{
 use crate::{
     backbone::{FeaturesError, HelperCache, SharedWork, Team, TextEncoder},
     cache::answers::AnswerJournal,
-    data::{DataError, FileHash, ParallelPass, PredictionBlock, PredictionInput, decoding_threads},
-    env::Env,
+    data::{
+        DataError, FileHash, ImageFlaw, ParallelPass, PredictionBlock, PredictionInput,
+        decoding_threads,
+    },
+    env::{Cancelled, Env},
     ff::Workers as _,
     model::prediction::{PredictError, texts::RowAnswers},
     system::pool::Pool,
@@ -66,8 +69,8 @@ pub(crate) struct Count {
     pub(crate) is_unsaved: bool,
 }
 
-/// Takes each sample of a pass, or `None` for an unreadable one.
-pub(super) type Offer<'a> = dyn FnMut(Option<&Sample>) + 'a;
+/// Takes each sample of a pass, or `None` for an unreadable one. An error ends the pass.
+pub(super) type Offer<'a> = dyn FnMut(Option<&Sample>) -> Result<(), Cancelled> + 'a;
 
 pub(crate) struct Session<'a> {
     pub(super) env: Env,
@@ -154,11 +157,11 @@ impl<'a> Session<'a> {
         self.computed.fetch_add(answers, Relaxed);
     }
 
-    /// This is also where the job pauses or is cancelled.
-    pub(super) fn report(&self, done: usize, of: usize) {
+    /// Reports the progress. It is the only place where a session pauses or is cancelled.
+    pub(super) fn report(&self, done: usize, of: usize) -> Result<(), Cancelled> {
         let is_unsaved = self.journal.as_ref().is_some_and(|journal| !journal.is_durable());
         (self.watch)(Count { done, of, computed: self.computed(), is_unsaved });
-        _ = self.env.check();
+        self.env.check()
     }
 
     /// A helper's answer may have escaped the audits, so an impossible one counts as missing.
@@ -200,9 +203,14 @@ impl<'a> Session<'a> {
     }
 
     /// Fills the journal with the `count` samples of a `pass`, if there is a team. Returns the result of the last pass.
-    pub(super) fn share<T>(&self, count: usize, pass: impl Fn(&mut Offer<'_>) -> T) -> Option<T> {
-        let (team, model) = self.team?;
-        let journal = self.journal.as_ref()?;
+    pub(super) fn share<T>(
+        &self,
+        count: usize,
+        pass: impl Fn(&mut Offer<'_>) -> T,
+    ) -> Result<Option<T>, Cancelled> {
+        let (Some((team, model)), Some(journal)) = (self.team, &self.journal) else {
+            return Ok(None);
+        };
         let round = self.inference.round(model);
         let mut result = None;
         for _ in 0..MAX_ROUNDS {
@@ -220,27 +228,33 @@ impl<'a> Session<'a> {
             let record = |work: &mut SharedWork<'_>, offered: usize| {
                 work.take_own().iter().for_each(|(key, row)| journal.add_own(key, row));
                 self.computed.store(computed_before + work.done(), Relaxed);
-                self.report(offered - work.open(), count);
+                self.report(offered - work.open(), count)
             };
+
             let mut offered = 0;
+            let mut reported = Ok(());
             result = Some(pass(&mut |sample| {
                 offered += 1;
                 if let Some(Sample { key, state: State::Input(input) }) = sample {
                     work.add(*key, input);
                 }
-                record(&mut work, offered);
+                reported = record(&mut work, offered);
+                reported
             }));
+            // After any other error of the pass, the open pieces are still finished.
+            reported?;
+
             while work.drain_piece() {
-                record(&mut work, offered);
+                record(&mut work, offered)?;
             }
-            record(&mut work, offered);
+            record(&mut work, offered)?;
             // The journal has the helpers' rows already.
             drop(work.finish());
             if !work.has_expelled() {
                 break;
             }
         }
-        result
+        Ok(result)
     }
 }
 
@@ -280,10 +294,26 @@ struct Scanned {
     sample: Sample,
 }
 
+impl Scanned {
+    /// Joins a photo's file and its sample. A flawed photo becomes a failure.
+    fn entry(
+        (entry, sample): (Entry<Vec<u8>>, Option<Result<Sample, ImageFlaw>>),
+    ) -> Option<Entry<Self>> {
+        entry.convert(|path, file| {
+            Some(Entry::new(path, sample?.map(|sample| Self { file, sample })))
+        })
+    }
+}
+
 impl Session<'_> {
-    pub(crate) fn answer_photos(&self, sources: &PhotoSources, sink: &mut dyn PhotoSink) {
-        let outline = self.share(sources.count(), |offer| self.offer_photos(sources, sink, offer));
-        let outline = outline.filter(|_| !sink.needs_files());
+    pub(crate) fn answer_photos(
+        &self,
+        sources: &PhotoSources,
+        sink: &mut dyn PhotoSink,
+    ) -> Result<(), Cancelled> {
+        let outline =
+            self.share(sources.count(), |offer| self.offer_photos(sources, sink, offer))?;
+
         let mut queue = Queue {
             session: self,
             sink,
@@ -292,22 +322,25 @@ impl Session<'_> {
             waiting: Waiting::default(),
         };
         let mut replayed = 0;
-        if let Some(outline) = outline {
+        if let Some(outline) = outline.transpose()?
+            && !queue.sink.needs_files()
+        {
             let entries = outline.len();
             replayed = queue.replay(outline);
             if replayed == entries {
-                return;
+                return Ok(());
             }
         }
+
         let mut seen = 0;
         self.scan(sources, &mut |entry| {
             seen += 1;
             if seen > replayed {
-                queue.push(entry);
+                queue.push(entry)?;
             }
-            !queue.sink.is_closed()
-        });
-        queue.flush();
+            Ok(!queue.sink.is_closed())
+        })?;
+        queue.flush()
     }
 
     /// Returns the photos' keys, so that a large archive need not be read twice.
@@ -316,31 +349,41 @@ impl Session<'_> {
         sources: &PhotoSources,
         sink: &dyn PhotoSink,
         offer: &mut Offer<'_>,
-    ) -> Vec<Entry<FileHash>> {
+    ) -> Result<Vec<Entry<FileHash>>, Cancelled> {
         let mut outline = Vec::new();
         self.scan(sources, &mut |entry| {
-            let is_skipped =
-                matches!(&entry, Entry::Photo(path, photo) if sink.skips(path, &photo.file));
-            if !entry.is_end() {
-                offer(entry.photo().filter(|_| !is_skipped).map(|photo| &photo.sample));
+            match &entry {
+                Entry::Photo(path, photo) if !sink.skips(path, &photo.file) => {
+                    offer(Some(&photo.sample))?
+                }
+                Entry::Photo(..) | Entry::Failure(..) => offer(None)?,
+                Entry::End(_) => {}
             }
             outline.extend(entry.convert(|path, photo| Some(Entry::Photo(path, photo.sample.key))));
-            true
-        });
-        outline
+            Ok(true)
+        })?;
+        Ok(outline)
     }
 
-    fn scan(&self, sources: &PhotoSources, each: &mut dyn FnMut(Entry<Scanned>) -> bool) {
+    /// Gives `each` the photos in order, while other threads hash and decode the next ones. `each` returns whether to continue.
+    fn scan(
+        &self,
+        sources: &PhotoSources,
+        each: &mut dyn FnMut(Entry<Scanned>) -> Result<bool, Cancelled>,
+    ) -> Result<(), Cancelled> {
         let images = self.inference().images();
         let work = |entry: &Entry<Vec<u8>>| {
             entry.photo().map(|file| self.sample(file, || images.input(file)))
         };
-        let scanned = |(entry, sample): (Entry<_>, Option<Result<_, _>>)| {
-            entry.convert(|path, file| {
-                Some(Entry::new(path, sample?.map(|sample| Scanned { file, sample })))
-            })
+        let mut outcome = Ok(true);
+        let mut pass_on = |done: Vec<_>| {
+            outcome.is_ok()
+                && done.into_iter().filter_map(Scanned::entry).all(|entry| {
+                    outcome = each(entry);
+                    outcome == Ok(true)
+                })
         };
-        let mut pass_on = |done: Vec<_>| done.into_iter().filter_map(scanned).all(&mut *each);
+
         thread::scope(|scope| {
             let mut pass = ParallelPass::new(scope, decoding_threads(self.pool().count()), &work);
             let is_complete = sources.read(&mut |entry| {
@@ -353,6 +396,7 @@ impl Session<'_> {
                 pass_on(pass.drain());
             }
         });
+        outcome.map(drop)
     }
 }
 
@@ -387,7 +431,7 @@ impl Queue<'_> {
         replayed
     }
 
-    fn push(&mut self, entry: Entry<Scanned>) {
+    fn push(&mut self, entry: Entry<Scanned>) -> Result<(), Cancelled> {
         let is_end = entry.is_end();
         let waiting = &mut self.waiting;
         let entry = entry.convert(|path, Scanned { file, sample }| {
@@ -407,18 +451,19 @@ impl Queue<'_> {
             && waiting.entries.len() < MAX_QUEUED
             && waiting.bytes < MAX_QUEUED_BYTES;
         if is_end || !is_filling {
-            self.flush();
+            self.flush()?;
         }
+        Ok(())
     }
 
-    fn flush(&mut self) {
+    fn flush(&mut self) -> Result<(), Cancelled> {
         let Waiting { entries, samples, .. } = take(&mut self.waiting);
         let mut answers = self.session.answer(samples).into_iter();
         let mut answered = |path, file| Some(Entry::Photo(path, (file, answers.next()?)));
         for entry in entries.into_iter().filter_map(|entry| entry.convert(&mut answered)) {
             self.pass_on(entry);
         }
-        self.session.report(self.done, self.count);
+        self.session.report(self.done, self.count)
     }
 
     fn pass_on(&mut self, entry: Entry<(Vec<u8>, Answer)>) {
@@ -434,7 +479,7 @@ impl Queue<'_> {
 // FOLDED: Answers the rows of a table, a block at a time. The journal knows a row with free text by its inputs.
 
 impl Session<'_> {
-    pub(crate) fn answer_table<E: From<DataError> + From<FeaturesError>>(
+    pub(crate) fn answer_table<E: From<DataError> + From<FeaturesError> + From<Cancelled>>(
         &self,
         table: &PredictionInput<'_>,
         mut each: impl FnMut(&PredictionBlock<'_>, RowAnswers) -> Result<(), E>,
@@ -442,19 +487,21 @@ impl Session<'_> {
         if let Some(encoder) = self.inference().encoder() {
             let offer_all = |offer: &mut Offer<'_>| {
                 table.each_block(|block| {
-                    let samples = self.text_samples(encoder, block, &mut [])?;
-                    samples.iter().for_each(|sample| offer(Some(sample)));
+                    for sample in self.text_samples(encoder, block, &mut [])? {
+                        offer(Some(&sample))?;
+                    }
                     Ok::<_, E>(())
                 })
             };
-            self.share(table.count(), offer_all).transpose()?;
+            self.share(table.count(), offer_all)?.transpose()?;
         }
+
         let mut done = 0;
         let mut advance = |rows| {
             done += rows;
-            self.report(done, table.count());
+            self.report(done, table.count())
         };
-        table.each_block(|block| each(block, self.answer_block(block, &mut advance)?))
+        table.each_block(|block| each(block, self.answer_block::<E>(block, &mut advance)?))
     }
 
     fn text_samples(
@@ -472,17 +519,20 @@ impl Session<'_> {
         }))
     }
 
-    fn answer_block(
+    fn answer_block<E: From<FeaturesError> + From<Cancelled>>(
         &self,
         block: &PredictionBlock<'_>,
-        advance: &mut dyn FnMut(usize),
-    ) -> Result<RowAnswers, FeaturesError> {
+        advance: &mut dyn FnMut(usize) -> Result<(), Cancelled>,
+    ) -> Result<RowAnswers, E> {
         let model = self.inference().model();
         let count = block.samples().count();
         let Some(encoder) = self.inference().encoder() else {
             self.count_computed(count);
-            return model.answer_block(&self.env, block, self.pool()).inspect(|_| advance(count));
+            let answers = model.answer_block(&self.env, block, self.pool())?;
+            advance(count)?;
+            return Ok(answers);
         };
+
         let mut notes = block.notes().to_vec();
         let mut samples = self.text_samples(encoder, block, &mut notes)?.into_iter();
         let mut probabilities = Array2::zeros((count, model.spec.network.classes));
@@ -493,7 +543,7 @@ impl Session<'_> {
                     .row_mut(row)
                     .assign(&ArrayView1::from(&answer.prediction.probabilities));
             }
-            advance(answers.len());
+            advance(answers.len())?;
         }
         Ok(RowAnswers { probabilities, notes })
     }

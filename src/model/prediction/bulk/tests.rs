@@ -12,7 +12,7 @@ use super::*;
 use crate::{
     backbone::Team,
     data::{Data, png_file},
-    env::Env,
+    env::{Cancelled, Env},
     ff::{Key, Purpose},
     model::{Model, PredictError},
     spec::Spec,
@@ -97,7 +97,9 @@ impl Archive {
             session.set_team(&team, file);
         }
         let mut answers = Vec::new();
-        session.answer_photos(&PhotoSources::list(&[self.photos.path().to_owned()]), &mut answers);
+        session
+            .answer_photos(&PhotoSources::list(&[self.photos.path().to_owned()]), &mut answers)
+            .unwrap();
         (answers, session.computed())
     }
 
@@ -135,6 +137,36 @@ fn only_a_changed_photo_or_another_model_is_computed_again() {
 
     archive.model = model(2);
     assert_eq!(archive.alone().1, PHOTOS);
+}
+
+#[test]
+fn a_cancellation_ends_the_session_and_keeps_its_answers() {
+    let mut archive = Archive::new();
+    for has_team in [false, true] {
+        archive.remove_journal();
+        let control = JobControl::new();
+        let env = Env::for_job(None, Some(archive.cache.path()), &control).interruptible();
+        let watch = |count: Count| {
+            assert!(!control.is_cancelled(), "a report follows the cancellation");
+            if count.computed > 0 {
+                control.cancel();
+            }
+        };
+        let team = Team::new(PieceLeases::new(5, 1));
+        let inference = Inference::new(&env, Arc::clone(&archive.model), false).unwrap();
+        let mut session = Session::new(&env, inference, Pool::new(1), &watch);
+        session.open_journal(5).unwrap();
+        if has_team {
+            session.set_team(&team, BlobRef { hash: Hash([0; 32]), size: 0 });
+        }
+
+        let sources = PhotoSources::list(&[archive.photos.path().to_owned()]);
+        assert_eq!(session.answer_photos(&sources, &mut Vec::new()), Err(Cancelled));
+        let kept = session.computed();
+        drop(session);
+        assert!(has_team || kept < PHOTOS, "{kept}");
+        assert_eq!(archive.alone().1, PHOTOS - kept);
+    }
 }
 
 #[test]
