@@ -12,6 +12,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use crate::{
     backbone::Backbone,
     data::{BackboneId, Data, Frame, Images, rescaled},
+    env::Cancelled,
     ff::byte_dot,
     spec::{Spec, feature_count, pretrained_of},
     system::pool::Pool,
@@ -100,21 +101,22 @@ impl OodDetector {
         })
     }
 
-    /// For the photos of a tuning. `watch` gets the number that are done, and of all.
+    /// The detector for the photos of a tuning. `watch` gets the photos that are done and their total, and its error ends the work.
     pub(crate) fn of_photos(
         id: &BackboneId,
         backbone: &Backbone,
         photos: &Data,
         pool: &Pool,
-        watch: &(dyn Fn(usize, usize) + Sync),
-    ) -> Option<Self> {
+        watch: &(dyn Fn(usize, usize) -> Result<(), Cancelled> + Sync),
+    ) -> Result<Option<Self>, Cancelled> {
         let sample = Self::sample_of(id, photos, pool);
         let done = AtomicUsize::new(0);
         let features = pool.map(&sample, |photo| {
-            watch(done.fetch_add(1, Ordering::Relaxed), sample.len());
-            backbone.features(id, &[photo])
+            watch(done.fetch_add(1, Ordering::Relaxed), sample.len())?;
+            Ok(backbone.features(id, &[photo]))
         });
-        Self::of(id, &Images::new(feature_count(id), features.concat()))
+        let features = features.into_iter().collect::<Result<Vec<_>, Cancelled>>()?;
+        Ok(Self::of(id, &Images::new(feature_count(id), features.concat())))
     }
 
     /// `None` if there are too few photos, or these are not the features of all stages.

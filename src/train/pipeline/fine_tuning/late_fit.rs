@@ -158,14 +158,18 @@ fn findings(
     watch: &StageWatch<'_>,
 ) -> Option<LateFindings> {
     let frozen = tuning.spec.frozen_weights()?;
-    let report = |done, of| _ = watch(Stage::Profile, done, of);
+    let report = |done, of| {
+        watch(Stage::Profile, done, of);
+        env.check()
+    };
     let detector = OodDetector::of_photos(
         frozen,
         &*Backbone::cached_in(env, frozen).ok()?,
         &tuning.data,
         pool,
         &report,
-    );
+    )
+    .ok()?;
     tuning.data.check().ok()?;
     let run = tuning.spec.run_id();
     Some(LateFindings { run, trial, ood_detector: detector.map(|detector| detector.to_text()) })

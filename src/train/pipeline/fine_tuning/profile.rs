@@ -26,7 +26,7 @@ impl Pipeline<'_> {
         if run.spec.run_plan().is_private() {
             return Ok(None);
         }
-        let watch = |done, of| _ = progress.report(Stage::Profile, done, of);
+        let watch = |done, of| progress.report(Stage::Profile, done, of);
         let pool = self.reader.env.pool();
         Ok(OodDetector::of_photos(
             id,
@@ -34,7 +34,7 @@ impl Pipeline<'_> {
             &run.data,
             &pool,
             &watch,
-        ))
+        )?)
     }
 
     /// Names the weights beside a run's adapters, loads them, and records the profile.
