@@ -29,7 +29,7 @@ use super::trained_network::Model;
 use crate::{
     backbone::FeaturesError,
     data::{Column, DataError, ImageFlaw, Images, MAX_FILE, listed_names},
-    env::Env,
+    env::{Cancelled, Env},
     ff::{Estimate, Fidelity, Inline},
     text::shown_path,
 };
@@ -116,6 +116,12 @@ pub enum PredictError {
     NeedsClasses,
 }
 
+impl From<Cancelled> for PredictError {
+    fn from(cancelled: Cancelled) -> Self {
+        Self::Features(cancelled.into())
+    }
+}
+
 impl Model {
     /// Classifies an image of the training size, given channel by channel and row by row. A model of photos takes
     /// 3 x 224 x 224 pixels as well as its own size.
@@ -192,9 +198,11 @@ impl Model {
         let target = self.spec.target();
         let present =
             target.as_labels().map(|labels| answer_form::present(labels, (&probabilities).into()));
-        let named =
-            |label: usize| PredictedLabel { name: name(label), probability: probabilities[label] };
-        let labels = Vec::from_iter(present.into_iter().flatten().map(named));
+        let labels =
+            Vec::from_iter(present.into_iter().flatten().map(|label| PredictedLabel {
+                name: name(label),
+                probability: probabilities[label],
+            }));
         let number = target.as_number().map(|scale| scale.estimate(probabilities[0]));
         let class = match number {
             Some(estimate) => answer_form::estimate_in_words(estimate),

@@ -130,7 +130,8 @@ impl Predictor {
         let (sender, answers) = mpsc::sync_channel(MAX_UNREAD);
         let mut channel = Channel { sender, is_closed: false };
         let worker = thread::spawn(move || {
-            session.answer_photos(&PhotoSources::list(&paths), &mut channel);
+            // The environment of the process is not interruptible, so nothing cancels the session.
+            _ = session.answer_photos(&PhotoSources::list(&paths), &mut channel);
         });
         // A panic must not pass for the end of the photos.
         let end =
