@@ -83,7 +83,7 @@ pub enum ModelError {
         "the quick model could not be fitted here; free some memory and join again, or begin the run with --late-fit false"
     )]
     QuickFit,
-    /// A run cannot begin with it.
+    /// A run cannot begin with the file's model, whose layers differ.
     #[error(
         "{path}: its layers are {its}, those of this run {wanted}; give --layers and --image-size as there, or leave \
          them out"
@@ -91,9 +91,9 @@ pub enum ModelError {
     Start {
         /// The file.
         path: String,
-        /// Its layers.
+        /// The file's layers.
         its: String,
-        /// Those of the run.
+        /// The run's layers.
         wanted: String,
     },
     /// The tensors do not match the hash in the metadata.
@@ -101,9 +101,9 @@ pub enum ModelError {
     Hash {
         /// The file.
         path: String,
-        /// Computed.
+        /// The hash of the tensors.
         found: String,
-        /// In the metadata.
+        /// The hash in the metadata.
         said: String,
     },
 }

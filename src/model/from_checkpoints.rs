@@ -42,14 +42,14 @@ impl<'a, F: FnMut(ShardId) -> Option<Bytes>> Stored<'a, F> {
         layer: usize,
         decode: impl Fn(&[u8], &NetworkSpec, Shard, u64) -> Result<T, CheckpointError>,
     ) -> Result<Vec<T>, ModelError> {
-        let shard = |index| {
+        let shards = (0..self.spec.shards_per_layer).map(|index| {
             let shard = (layer * self.spec.shards_per_layer + index) as u16;
             let bytes =
                 (self.get)(ShardId(shard)).ok_or(ModelError::Missing { shard, layer, index })?;
             decode(&bytes, self.spec, Shard { layer, index }, self.step)
                 .map_err(|error| ModelError::Shard { shard, reason: error.to_string() })
-        };
-        (0..self.spec.shards_per_layer).map(shard).collect()
+        });
+        shards.collect()
     }
 
     /// How the run of `spec` compares with its quick model, if it has one.

@@ -19,7 +19,7 @@ fn is_of_head(tensor: &Tensor) -> bool {
     tensor.name.starts_with("heads.") || tensor.name.contains(".head.")
 }
 
-/// The same run, beginning with the model or the pretrained network in `file`, which is called `name` in errors.
+/// Makes a run begin with the model or the pretrained network in `file`, which is called `name` in errors.
 ///
 /// # Errors
 /// If the file is neither, or has other layers.
@@ -27,15 +27,16 @@ pub(crate) fn begin_with(mut run: Run, name: &Path, file: Bytes) -> Result<Run, 
     let spec = &run.spec;
     let start = StartName::of(&file);
     let wrong = |reason: String| ModelError::File { path: name.display().to_string(), reason };
-    let pretrained = spec.network.layers.pretrained().filter(|_| spec.form.is_fine_tuning());
-    let network = match pretrained.filter(|pretrained| {
-        !pretrained.tuning.freezes_weights && has_weights_for(*pretrained, &file)
-    }) {
-        Some(pretrained) => {
+    let network = match spec.network.layers.pretrained() {
+        Some(pretrained)
+            if spec.form.is_fine_tuning()
+                && !pretrained.tuning.freezes_weights
+                && has_weights_for(pretrained, &file) =>
+        {
             let tensors = tensors_in(pretrained, &file).map_err(wrong)?;
             Network::from_published(spec.network.clone(), &tensors)?
         }
-        None => of_model(spec, name, &file)?,
+        _ => of_model(spec, name, &file)?,
     };
     if start.blob().is_none() {
         return Err(wrong("a run cannot begin with one of more than 1 GiB".to_owned()));
@@ -62,7 +63,7 @@ pub(crate) fn begin_like(mut run: Run, other: &Run) -> Result<Run, ModelError> {
     Ok(run)
 }
 
-/// Judged by the first tensor alone, so that an error can name another that is missing.
+/// Whether a file is of this pretrained network. Only the first tensor counts, so that an error can name another that is missing.
 fn has_weights_for(pretrained: Pretrained, file: &[u8]) -> bool {
     let Ok(file) = SafeTensors::deserialize(file) else { return false };
     pretrained.tensor_names().first().is_some_and(|name| file.tensor(name).is_ok())
@@ -72,17 +73,13 @@ fn of_model(spec: &Spec, name: &Path, file: &[u8]) -> Result<Network, ModelError
     let model = Model::read(name, file)?.into_start(Some(spec.form.is_fine_tuning()));
     let keeps_heads = spec.has_outputs_of(&model.spec);
     let known = model.network.tensors();
-    let same = |tensor: &Tensor| {
-        known
-            .iter()
-            .find(|candidate| candidate.name == tensor.name && candidate.shape == tensor.shape)
-            .cloned()
-    };
     let tensors = Network::init(spec.network.clone()).tensors().into_iter().map(|tensor| {
         if is_of_head(&tensor) && !keeps_heads {
             return Ok(tensor);
         }
-        same(&tensor).ok_or_else(|| ModelError::Start {
+        let same =
+            known.iter().find(|other| other.name == tensor.name && other.shape == tensor.shape);
+        same.cloned().ok_or_else(|| ModelError::Start {
             path: name.display().to_string(),
             its: model.spec.network.layers.to_string(),
             wanted: spec.network.layers.to_string(),

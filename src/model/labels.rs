@@ -79,13 +79,13 @@ fn class_labels(spec: &Spec, data: &Data) -> Result<Vec<Option<Label>>, Mismatch
     let names = if by_rank { data.names().to_vec() } else { wanted.names(spec.network.classes) };
     let names = NameIndex::new(&names);
     // The folders of a project escape what a file name cannot have.
-    let label = |name: &String| {
+    let labels = data.names().iter().map(|name| {
         names
             .position(name)
             .or_else(|| names.position(&percent_decoded(name)))
             .map(|at| at as Label)
-    };
-    Ok(data.names().iter().map(label).collect())
+    });
+    Ok(labels.collect())
 }
 
 /// The labels of the test samples of `data`, as the model of `spec` numbers their classes.

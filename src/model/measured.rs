@@ -94,7 +94,7 @@ impl Measured {
         Event::FinalMetrics { test: self.metrics.clone(), points: self.points(MAX_POINTS) }
     }
 
-    /// Its first two metrics, as peers share them. The released message has room only for counts.
+    /// The first two metrics, as peers share them. The released message has room only for counts.
     pub(super) fn to_score(&self, epoch: u64) -> Score {
         let Metrics { samples, metrics, .. } = &self.metrics;
         let [softmax_correct, other_correct] =
@@ -106,7 +106,7 @@ impl Measured {
     }
 }
 
-/// Each with the origin and the unit that make it a positive float of moderate size.
+/// The metrics that peers share, each with the origin and the unit that make it a positive float of moderate size.
 fn shared_metrics(target: &Target) -> [(Metric, f64, f64); 2] {
     match target.as_number() {
         Some(scale) => [(Metric::R2, 1.0, -1.0), (Metric::Mae, 0.0, scale.unit())],

@@ -31,13 +31,15 @@ pub(crate) type Trainers = Vec<(NodeId, u64)>;
 
 /// Writes a record.
 pub(super) fn save(path: &Path, spans: &[Span]) -> Result<(), ModelError> {
-    let line = |span: &Span| Trained {
-        shard: span.shard.0,
-        first_chapter: span.first,
-        last_chapter: span.last,
-        peer: span.by.to_hex(),
-    };
-    let trained: Vec<Trained> = spans.iter().map(line).collect();
+    let trained: Vec<Trained> = spans
+        .iter()
+        .map(|span| Trained {
+            shard: span.shard.0,
+            first_chapter: span.first,
+            last_chapter: span.last,
+            peer: span.by.to_hex(),
+        })
+        .collect();
     let text = serde_json::to_string(&trained).unwrap_or_else(|_| "[]".to_owned());
     output_file::replace(path, text.as_bytes())
         .map_err(|source| ModelError::Io { path: path.display().to_string(), source })
@@ -56,6 +58,7 @@ pub(crate) fn trainers(path: &Path, spec: &Spec) -> Result<Vec<Trainers>, ModelE
     }
     let lines: Vec<Trained> =
         serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;
+
     let plan = spec.run_plan();
     let chapters = plan.chapters().saturating_mul(plan.recorded_parts());
     let mut layers = vec![BTreeMap::<NodeId, u64>::new(); spec.network.depth()];
@@ -64,7 +67,7 @@ pub(crate) fn trainers(path: &Path, spec: &Spec) -> Result<Vec<Trainers>, ModelE
         let is_known =
             plan.model_shards().any(|known| known == shard) && first <= last && last < chapters;
         let by = Hash::from_hex(&peer).map(|key| NodeId(key.0));
-        let Some((layer, by)) = layers.get_mut(plan.layer(shard)).zip(by).filter(|_| is_known)
+        let (true, Some(layer), Some(by)) = (is_known, layers.get_mut(plan.layer(shard)), by)
         else {
             return Err(wrong(format!(
                 "no peer trained chapters {first} to {last} of shard {shard} of this model; it is of another one"
@@ -73,12 +76,13 @@ pub(crate) fn trainers(path: &Path, spec: &Spec) -> Result<Vec<Trainers>, ModelE
         let count = layer.entry(by).or_default();
         *count = count.saturating_add(last - first + 1);
     }
-    let sorted = |layer: BTreeMap<NodeId, u64>| {
+
+    let sorted = layers.into_iter().map(|layer| {
         let mut all: Trainers = layer.into_iter().collect();
         all.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
         all
-    };
-    Ok(layers.into_iter().map(sorted).collect())
+    });
+    Ok(sorted.collect())
 }
 
 /// Reads at most one byte beyond the limit.

@@ -67,7 +67,7 @@ impl Results {
                 .row(row)
                 .into_iter()
                 .zip(0..)
-                .filter(|(score, class)| **score > own || **score == own && *class < label);
+                .filter(|(score, class)| **score > own || (**score == own && *class < label));
             self.top5_correct += u32::from(own.is_finite() && ahead.count() < TOP);
             if label != taken_for {
                 self.mistakes.push(WrongAnswer {
@@ -168,30 +168,32 @@ impl Results {
     pub(super) fn events(&self, epoch: u64, is_last: bool, are_ranked: bool) -> Vec<Event> {
         let classes = 0..self.rows.len();
         let correct = classes.clone().map(|class| self.cell(class, class));
+        let listed = if is_last { classes.len() } else { 0 };
         let summary = self.has_many_classes().then(|| ClassSummary {
             epoch,
             samples: self.evaluation.samples,
             accuracy: self.share(correct.clone().sum()),
             top5_accuracy: are_ranked.then(|| self.top5_accuracy()),
             most_confused: self.most_confused(LISTED_PAIRS),
-            tested: classes.filter(|_| is_last).map(|class| self.tested(class)).collect(),
-            correct: correct.filter(|_| is_last).collect(),
+            tested: classes.take(listed).map(|class| self.tested(class)).collect(),
+            correct: correct.take(listed).collect(),
         });
         let matrix = self.matrix().map(|counts| Event::Confusion { epoch, counts });
         summary.map(Event::Classes).into_iter().chain(matrix).collect()
     }
 
     pub(super) fn into_judgement(self) -> Judgement {
-        let in_bytes = |WrongAnswer { sample, label, taken_for, probability }| {
-            Some(Mistake {
-                sample,
-                label: label.try_into().ok()?,
-                taken_for: taken_for.try_into().ok()?,
-                probability,
-            })
-        };
-        let mistakes =
-            self.mistakes().into_iter().filter_map(in_bytes).take(MAX_MISTAKES).collect();
+        let in_bytes = self.mistakes().into_iter().filter_map(
+            |WrongAnswer { sample, label, taken_for, probability }| {
+                Some(Mistake {
+                    sample,
+                    label: label.try_into().ok()?,
+                    taken_for: taken_for.try_into().ok()?,
+                    probability,
+                })
+            },
+        );
+        let mistakes = in_bytes.take(MAX_MISTAKES).collect();
         Judgement { confusion: self.full_matrix(), mistakes, evaluation: self.evaluation }
     }
 }

@@ -31,7 +31,7 @@ use crate::{
 /// Test samples that are scored after an epoch, at most; after the last one, all are.
 const PROGRESS_SAMPLES: usize = 2_000;
 
-/// And at least: for dense layers, and for convolutions, where scoring would take longer than a small epoch.
+/// The fewest test samples that are scored after an epoch. Convolutions get fewer, or scoring would take longer than a small epoch.
 const MIN_DENSE: usize = 1_200;
 const MIN_CONVOLUTIONAL: usize = 50;
 
@@ -70,15 +70,18 @@ pub(crate) fn score<L: Layers>(
     if !spec.target().is_class() {
         return measure(env, &mut layers, spec, data, epoch, samples, workers);
     }
-    let pixels = |samples: &[u32]| data.test_batch(samples, workers.count());
+
     // The last score is that of the run's result, which may include its quick model.
-    let quick = is_last.then(|| baseline_answers(env, spec)).flatten();
+    let mut quick = if is_last { baseline_answers(env, spec) } else { None };
     let comparison = match quick {
         Some(_) => Comparison::of(env, spec, &layers.layer(spec.network.depth() - 1)?[0]),
         None => None,
     };
-    let quick = quick.filter(|_| comparison.is_none_or(|found| found.quick_percent() == 100));
+    if comparison.is_some_and(|found| found.quick_percent() != 100) {
+        quick = None;
+    }
     let ensemble = comparison.and_then(|found| Some((found, recorded_for_test(env, spec)?)));
+
     let are_ranked = quick.is_none();
     match quick {
         Some(all) => {
@@ -86,14 +89,26 @@ pub(crate) fn score<L: Layers>(
                 judged.add(spec, samples, labels, &one_hot(spec, &all, samples));
             }
         }
-        None => each_block(&mut layers, pixels, &samples, workers, |samples, answers| {
-            if let Some((comparison, quick)) = &ensemble {
-                answers.softmax /= comparison.temperature();
-                mix_into(answers, &spec.network, &quick.rows(&samples), comparison.quick_percent());
-            }
-            judged.add(spec, &samples, labels, answers);
-        })?,
+        None => each_block(
+            &mut layers,
+            |samples| data.test_batch(samples, workers.count()),
+            &samples,
+            workers,
+            |samples, answers| {
+                if let Some((comparison, quick)) = &ensemble {
+                    answers.softmax /= comparison.temperature();
+                    mix_into(
+                        answers,
+                        &spec.network,
+                        &quick.rows(&samples),
+                        comparison.quick_percent(),
+                    );
+                }
+                judged.add(spec, &samples, labels, answers);
+            },
+        )?,
     }
+
     let found = judged.evaluation();
     let score = Score {
         epoch,
@@ -126,20 +141,29 @@ fn measure<L: Layers>(
             .and(Comparison::of(env, spec, top))
             .map_or(0, Comparison::quick_percent);
         result.set_target(result_target(env, spec, top, percent));
-        quick = recorded_for_test(env, spec).zip(Some(percent)).filter(|_| percent > 0);
+        if percent > 0 {
+            quick = recorded_for_test(env, spec).map(|recorded| (recorded, percent));
+        }
     }
+
     let mut outputs = OutputRows::new(&result);
-    let pixels = |samples: &[u32]| data.test_batch(samples, workers.count());
-    each_block(layers, pixels, &samples, workers, |samples, answers| {
-        let quick = quick.as_ref().map(|(recorded, percent)| (recorded.rows(&samples), *percent));
-        outputs.add(answers, quick);
-    })?;
+    each_block(
+        layers,
+        |samples| data.test_batch(samples, workers.count()),
+        &samples,
+        workers,
+        |samples, answers| {
+            let quick =
+                quick.as_ref().map(|(recorded, percent)| (recorded.rows(&samples), *percent));
+            outputs.add(answers, quick);
+        },
+    )?;
     let values = data.test_split().values(samples.iter().map(|sample| *sample as usize));
     let measured = outputs.measure(values).expect("the target is no class");
     Ok((measured.to_score(epoch), Vec::from_iter(is_last.then(|| measured.final_event()))))
 }
 
-/// Those of a tuning's quick model on its test photos, if it predicts labels or a number.
+/// The metrics of a tuning's quick model on its test photos, if it predicts labels or a number.
 pub(crate) fn baseline_metrics(env: &Env, spec: &Spec, data: &Data) -> Option<Metrics> {
     let count = scored_count(spec, data);
     let outputs = recorded_for_test(env, spec)?.rows(&Vec::from_iter(0..count as u32));
@@ -159,8 +183,8 @@ fn in_proportion(labels: &[Label], count: usize) -> Vec<u32> {
     let mut by_class: Vec<u32> = (0..labels.len() as u32).collect();
     by_class.sort_by_key(|sample| labels[*sample as usize]);
     let count = count.min(labels.len());
-    let middle = |at: usize| by_class[(2 * at + 1) * labels.len() / (2 * count)];
-    let mut chosen: Vec<u32> = (0..count).map(middle).collect();
+    let mut chosen: Vec<u32> =
+        (0..count).map(|at| by_class[(2 * at + 1) * labels.len() / (2 * count)]).collect();
     chosen.sort_unstable();
     chosen
 }
@@ -253,8 +277,9 @@ fn block_size(spec: &NetworkSpec) -> usize {
 /// The indices of `count` samples of a network, in blocks.
 pub(super) fn blocks(spec: &NetworkSpec, count: usize) -> impl Iterator<Item = Vec<u32>> + use<> {
     let size = block_size(spec);
-    let block = move |start: usize| (start as u32..(start + size).min(count) as u32).collect();
-    (0..count).step_by(size).map(block)
+    (0..count)
+        .step_by(size)
+        .map(move |start| (start as u32..(start + size).min(count) as u32).collect())
 }
 
 /// Asks a network about some test samples; `done` gets their numbers and the answers.

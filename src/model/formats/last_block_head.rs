@@ -7,7 +7,7 @@ use crate::{
     env::Env,
     ff::{DistillationSet, Network, NetworkSpec, Tensor, augment, epoch_order},
     spec::Spec,
-    system::{activity::Working, pool::Pool},
+    system::activity::Working,
 };
 
 /// The photos that an export runs through the network, to fit the head and to test it.

@@ -25,7 +25,7 @@ pub(super) fn present(labels: &LabelSet, row: ArrayView1<'_, f32>) -> Vec<usize>
     likeliest(row, row.iter().filter(|probability| labels.is_present(**probability)).count())
 }
 
-/// As in `classes cat, dog` or `predicts price`.
+/// What a model predicts, as in `classes cat, dog` or `predicts price`.
 pub(crate) fn outputs_in_words(target: &Target, names: &[String]) -> String {
     let lead = if target.is_class() { "classes" } else { "predicts" };
     format!("{lead} {}", listed_names(names))
@@ -103,12 +103,11 @@ impl AnswerForm {
                     .map(|label| json!({ "label": self.names[label], "probability": row[label] })),
             )
         };
-        let mut answer = match self.target.is_class() {
-            true => named(self.answer(row)).swap_remove(0),
-            false => {
-                let all = Value::from_iter(self.names.iter().cloned().zip(row.iter().copied()));
-                json!({ "labels": named(self.answer(row)), "probabilities": all })
-            }
+        let mut answer = if self.target.is_class() {
+            named(self.answer(row)).swap_remove(0)
+        } else {
+            let all = Value::from_iter(self.names.iter().cloned().zip(row.iter().copied()));
+            json!({ "labels": named(self.answer(row)), "probabilities": all })
         };
         if self.top.is_some_and(|top| top > 1 || !self.target.is_class()) {
             answer["top"] = named(self.listed(row)).into();
@@ -135,17 +134,16 @@ impl AnswerForm {
         let number = |text: String| if has_decimal_commas { text.replace('.', ",") } else { text };
         if let Some(Estimate { value, interval, .. }) = self.estimate(row) {
             let [low, high] = [0, 1].map(|side| interval.map(|bounds| bounds[side]));
-            let cell = |value: Option<f64>| {
-                value.map(|value| number(value.to_string())).unwrap_or_default()
-            };
-            return [Some(value), low, high].map(cell).into();
+            return [Some(value), low, high]
+                .map(|value| value.map(|value| number(value.to_string())).unwrap_or_default())
+                .into();
         }
-        let cells = |label: usize| {
-            let [name, probability] = Spreadsheet::answer(&self.names[label], row[label]);
-            [name, number(probability)]
-        };
         if self.target.is_class() {
-            return self.listed(row).into_iter().flat_map(cells).collect();
+            let cells = self.listed(row).into_iter().flat_map(|label| {
+                let [name, probability] = Spreadsheet::answer(&self.names[label], row[label]);
+                [name, number(probability)]
+            });
+            return cells.collect();
         }
         let labels = Spreadsheet::text(&self.joined(&self.answer(row))).into_owned();
         // All digits, so that the file gives the same average precision.

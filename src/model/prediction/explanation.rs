@@ -50,7 +50,9 @@ fn hidden(pixels: &[u8], [_, height, width]: [usize; 3], top: usize, left: usize
     let mut changed = pixels.to_vec();
     for plane in changed.chunks_exact_mut(height * width) {
         let mean = plane.iter().map(|value| usize::from(*value)).sum::<usize>() / plane.len();
-        span(top, height).for_each(|row| plane[row * width..][span(left, width)].fill(mean as u8));
+        for row in span(top, height) {
+            plane[row * width..][span(left, width)].fill(mean as u8);
+        }
     }
     changed
 }
@@ -211,20 +213,27 @@ fn by_similarity(
             *square += f64::from(*value).powi(2) / rows.len() as f64;
         }
     }
+
     // One step of the bytes is added, so that a feature which hardly varies does not decide.
-    let scale = |(mean, square): (&f64, &f64)| (square - mean * mean + 1.0).sqrt().recip();
-    let scales: Vec<f64> = means.iter().zip(&squares).map(scale).collect();
+    let scales: Vec<f64> = means
+        .iter()
+        .zip(&squares)
+        .map(|(mean, square)| (square - mean * mean + 1.0).sqrt().recip())
+        .collect();
     let standardized = |row: &[u8]| -> Vec<f64> {
         let all = row.iter().zip(&means).zip(&scales);
         all.map(|((value, mean), scale)| (f64::from(*value) - mean) * scale).collect()
     };
     let dot = |one: &[f64], other: &[f64]| one.iter().zip(other).map(|(a, b)| a * b).sum::<f64>();
     let own = standardized(sample);
-    let similarity = |row: Vec<u8>| {
-        let other = standardized(&row);
-        dot(&own, &other) / dot(&other, &other).sqrt().max(f64::MIN_POSITIVE)
-    };
-    let similarities: Vec<f64> = rows.clone().map(similarity).collect();
+    let similarities: Vec<f64> = rows
+        .clone()
+        .map(|row| {
+            let other = standardized(&row);
+            dot(&own, &other) / dot(&other, &other).sqrt().max(f64::MIN_POSITIVE)
+        })
+        .collect();
+
     let mut order: Vec<usize> = (0..rows.len()).collect();
     order.sort_by(|one, other| similarities[*other].total_cmp(&similarities[*one]));
     order

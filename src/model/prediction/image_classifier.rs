@@ -17,7 +17,7 @@ use crate::{
     system::pool::Pool,
 };
 
-/// It borrows or shares its model.
+/// Classifies images with a model that it borrows or shares.
 pub(super) struct ImageClassifier<M> {
     env: Env,
     model: M,
@@ -50,10 +50,10 @@ pub(super) struct Answered {
 impl<M: Deref<Target = Model> + Sync> ImageClassifier<M> {
     /// Fails if a pretrained network is not in the cache.
     pub(super) fn new(env: &Env, model: M, fidelity: Fidelity) -> Result<Self, FeaturesError> {
-        let with_reader = |quick: QuickMember| {
-            ImageReader::new(env, &quick.model().spec).map(|reader| (quick, reader))
-        };
-        let quick = model.quick_member().map(with_reader).transpose()?;
+        let quick = model
+            .quick_member()
+            .map(|quick| ImageReader::new(env, &quick.model().spec).map(|reader| (quick, reader)))
+            .transpose()?;
         Ok(Self {
             env: env.clone(),
             reader: ImageReader::new(env, &model.spec)?,
@@ -72,7 +72,7 @@ impl<M: Deref<Target = Model> + Sync> ImageClassifier<M> {
         self.reader.image_measures()
     }
 
-    /// Also tells whether the image was inverted to match the training images.
+    /// Decodes a file, and tells whether the image was inverted to match the training images.
     pub(super) fn decode(&self, file: &[u8]) -> Result<(DecodedImage, bool), ImageFlaw> {
         if let Some((_, of_quick)) = &self.quick {
             let [pixels, for_quick] = self.reader.decode_with(of_quick, file)?;

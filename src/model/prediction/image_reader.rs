@@ -21,7 +21,7 @@ pub(super) struct ImageReader {
     measures: [usize; 3],
     tones: Tones,
     background: Background,
-    /// For photos, with or without a backbone.
+    /// The frame of photos, with or without a backbone.
     frame: Option<Frame>,
     backbone: Option<(BackboneId, Arc<Backbone>)>,
     detector: Option<OodDetector>,
@@ -79,9 +79,11 @@ impl ImageReader {
 
     /// The photo of a file for this reader and for `other`.
     pub(super) fn decode_with(&self, other: &Self, file: &[u8]) -> Result<[Vec<u8>; 2], ImageFlaw> {
-        match self.frame.zip(other.frame).filter(|_| self.tones == other.tones) {
-            Some(frames) => photo_pair(file, self.tones, frames.into()),
-            None => Ok([self.decode(file)?.0, other.decode(file)?.0]),
+        match self.frame.zip(other.frame) {
+            Some(frames) if self.tones == other.tones => {
+                photo_pair(file, self.tones, frames.into())
+            }
+            _ => Ok([self.decode(file)?.0, other.decode(file)?.0]),
         }
     }
 

@@ -51,9 +51,9 @@ pub struct PredictedLabel {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Prediction {
-    /// Its number, from 0.
+    /// The number of the class, from 0.
     pub label: usize,
-    /// Its name, or its number where classes have no names. Labels and numbers have their whole answer here, in words.
+    /// The name of the class, or its number where classes have no names. Labels and numbers have their whole answer here, in words.
     pub class: String,
     /// The probabilities of all classes or labels. A number has its [output](crate::ff::Target) here.
     pub probabilities: Vec<f32>,
@@ -109,7 +109,7 @@ pub enum PredictError {
     /// A folder, an archive or a table cannot be read.
     #[error(transparent)]
     Data(#[from] DataError),
-    /// Only a model of classes can do this.
+    /// Only a model of classes can explain its answer.
     #[error(
         "this model predicts labels or a number, and only one of classes can explain its answer"
     )]
@@ -214,7 +214,7 @@ impl Model {
     }
 }
 
-/// It reads one byte over the limit, so that an oversized file is detected.
+/// Reads one byte over the limit, so that an oversized file is detected.
 fn read_bounded(file: impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     file.take(MAX_FILE + 1).read_to_end(&mut bytes).map(|_| bytes)

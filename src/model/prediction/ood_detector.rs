@@ -21,7 +21,7 @@ use crate::{
 const CENTRES: usize = 6;
 const ROUNDS: usize = 8;
 
-/// Training photos that are used, at least.
+/// The fewest training photos that make a detector.
 const MIN_PHOTOS: usize = 2 * CENTRES;
 
 /// One photo in this many shapes no centre, and shows how far new photos lie.
@@ -43,7 +43,7 @@ const LIMIT_STEPS: f32 = 170.0;
 /// Features that are judged together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Group {
-    /// Where they are in a photo's features, and in a row of centres.
+    /// Where the features are in a photo's features, and in a row of centres.
     features: Range<usize>,
     in_centres: Range<usize>,
     zero_point: u8,
@@ -87,10 +87,10 @@ impl OodDetector {
     /// The training photos that are used, at most.
     pub(crate) const MAX_PHOTOS: usize = 3000;
 
-    /// The most photos whose features are computed only for this.
+    /// The most photos whose features are computed only for a detector.
     pub(crate) const MAX_COMPUTED_PHOTOS: usize = 300;
 
-    /// The photos of a tuning that it is made from, as `id` sees them.
+    /// The photos of a tuning that a detector is made from, as `id` sees them.
     fn sample_of(id: &BackboneId, photos: &Data, pool: &Pool) -> Vec<Vec<u8>> {
         let mut samples = crate::ff::epoch_order(0, 0, photos.shape().train);
         samples.truncate(Self::MAX_COMPUTED_PHOTOS);
@@ -124,7 +124,7 @@ impl OodDetector {
         Self::with_folds(backbone, features, 1)
     }
 
-    /// The same, but a small set holds out all its photos in turn. A limit from a dozen of them depends on chance.
+    /// As [`OodDetector::of`], but a small set holds out all its photos in turn. A limit from a dozen of them depends on chance.
     pub(crate) fn cross_validated(backbone: &BackboneId, features: &Images) -> Option<Self> {
         let folds = if features.count() < FEW_PHOTOS { HELD_OUT } else { 1 };
         Self::with_folds(backbone, features, folds)
@@ -143,12 +143,14 @@ impl OodDetector {
         let mut limits = Vec::new();
         let mut rows = vec![0; CENTRES * width];
         for group in &groups {
-            let part = |photo: &u32| &features.row(*photo as usize)[group.features.clone()];
             let mut centres = Vec::new();
             let mut distances = Vec::new();
             // The centres of the first fold are kept.
             for fold in (0..folds).rev() {
-                let mut photos: Vec<_> = order.iter().map(part).collect();
+                let mut photos: Vec<_> = order
+                    .iter()
+                    .map(|photo| &features.row(*photo as usize)[group.features.clone()])
+                    .collect();
                 photos.rotate_left(fold * fold_size);
                 let (held_out, learnt) = photos.split_at(fold_size);
                 centres = k_means(learnt, group.zero_point);
@@ -205,12 +207,11 @@ struct Nearest {
 fn nearest(centres: &[impl AsRef<[u8]>], point: &[u8], zero_point: u8) -> Nearest {
     let dot = |a: &[u8], b: &[u8]| f64::from(byte_dot(a, b, zero_point));
     let own = dot(point, point);
-    let distance = |centre: &[u8]| {
+    let distances = centres.iter().map(AsRef::as_ref).map(|centre| {
         let cosine = dot(centre, point) / (own * dot(centre, centre)).sqrt().max(1.0);
         (2.0 - 2.0 * cosine).max(0.0).sqrt() as f32
-    };
-    let distances = centres.iter().map(|centre| distance(centre.as_ref())).enumerate();
-    let all = distances.map(|(centre, distance)| Nearest { centre, distance });
+    });
+    let all = distances.enumerate().map(|(centre, distance)| Nearest { centre, distance });
     all.min_by(|a, b| a.distance.total_cmp(&b.distance)).unwrap_or_default()
 }
 
@@ -222,7 +223,9 @@ fn k_means(points: &[&[u8]], zero_point: u8) -> Vec<Vec<u8>> {
         for point in points {
             let (count, sums) = &mut sums[nearest(&centres, point, zero_point).centre];
             *count += 1;
-            sums.iter_mut().zip(*point).for_each(|(sum, feature)| *sum += u32::from(*feature));
+            for (sum, feature) in sums.iter_mut().zip(*point) {
+                *sum += u32::from(*feature);
+            }
         }
         for (centre, (count, sums)) in centres.iter_mut().zip(sums) {
             if count == 0 {

@@ -77,7 +77,7 @@ fn strings(cells: impl IntoIterator<Item: AsRef<str>>) -> Vec<String> {
 }
 
 impl Predictor {
-    /// It uses all cores, and writes nothing to the disk.
+    /// A predictor that uses all cores, and writes nothing to the disk.
     #[must_use]
     pub fn new(model: impl Into<Arc<Model>>) -> Self {
         Self {
@@ -125,7 +125,7 @@ impl Predictor {
         if !self.model.spec.form.table.is_empty() {
             return Err(PredictError::NeedsRow);
         }
-        let session = self.session(Env::process())?;
+        let session = self.session()?;
         let paths = Vec::from_iter(paths.into_iter().map(|path| path.as_ref().to_owned()));
         let (sender, answers) = mpsc::sync_channel(MAX_UNREAD);
         let mut channel = Channel { sender, is_closed: false };
@@ -160,7 +160,7 @@ impl Predictor {
         if self.model.spec.form.table.is_empty() {
             return Err(PredictError::NeedsImage);
         }
-        let session = self.session(Env::process())?;
+        let session = self.session()?;
         let hints = Hints { date_order: self.date_order, ..self.model.spec.hints() };
         let header = strings(columns);
         let mut rest = Some(rows.into_iter().map(strings).fuse());
@@ -180,7 +180,8 @@ impl Predictor {
         Ok(blocks.flatten())
     }
 
-    fn session(&self, env: &Env) -> Result<Session<'static>, PredictError> {
+    fn session(&self) -> Result<Session<'static>, PredictError> {
+        let env = Env::process();
         let inference = Inference::new(env, Arc::clone(&self.model), self.is_fast)?;
         let mut session = Session::new(env, inference, Pool::new(self.threads), &|_| ());
         if self.is_resumable {

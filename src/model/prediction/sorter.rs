@@ -47,14 +47,14 @@ pub struct Sorter {
 /// A folder for each class. No two are alike, even on a file system that ignores case.
 fn distinct_folders(classes: &[String]) -> Vec<String> {
     let mut taken = BTreeSet::from([folded(Sorter::UNSURE), folded(ORIGINS_FILE)]);
-    let distinct = |class: &String| {
+    let folders = classes.iter().map(|class| {
         let mut folder = class_folder(class);
         while folder.is_empty() || !taken.insert(folded(&folder)) {
             folder.push('_');
         }
         folder
-    };
-    classes.iter().map(distinct).collect()
+    });
+    folders.collect()
 }
 
 /// A photo's own name, and the one that it gets if another photo has taken that.
@@ -110,8 +110,9 @@ impl Sorter {
             if entry.file_name().to_string_lossy().starts_with(UNFINISHED) {
                 fs::remove_file(entry.path())?;
             }
-            let files = fs::read_dir(entry.path()).into_iter().flatten().flatten();
-            files.for_each(|file| sorter.record(file.path()));
+            for file in fs::read_dir(entry.path()).into_iter().flatten().flatten() {
+                sorter.record(file.path());
+            }
         }
         Ok(sorter)
     }
@@ -156,7 +157,10 @@ impl Sorter {
     pub fn folder_for(&self, prediction: &Prediction) -> &str {
         let is_sure =
             prediction.confidence() >= self.min_confidence && !prediction.is_out_of_distribution;
-        self.folders.get(prediction.label).filter(|_| is_sure).map_or(Self::UNSURE, String::as_str)
+        match self.folders.get(prediction.label) {
+            Some(folder) if is_sure => folder,
+            _ => Self::UNSURE,
+        }
     }
 
     /// Puts the bytes of a photo into its folder, unless [`Sorter::has`] them. `source` gives the name, and need not exist.
@@ -177,8 +181,9 @@ impl Sorter {
         self.note_origin(&target, source, prediction)?;
         // A link to a symbolic link could point nowhere.
         let original = source.canonicalize().ok().filter(|path| has_content(path, file));
-        let link = |original: &PathBuf| fs::hard_link(original, &target).is_ok();
-        if !(self.links && original.as_ref().is_some_and(link)) {
+        let is_linked = self.links
+            && original.as_ref().is_some_and(|path| fs::hard_link(path, &target).is_ok());
+        if !is_linked {
             self.copy(file, original.as_deref(), &target)?;
         }
         self.record(target);
@@ -198,7 +203,9 @@ impl Sorter {
         }
         let target = self.free_place(&self.folders[label], source, file)?;
         atomic_file::rename(&found, &target)?;
-        self.placed.values_mut().for_each(|alike| alike.retain(|path| *path != found));
+        for alike in self.placed.values_mut() {
+            alike.retain(|path| *path != found);
+        }
         self.record(target);
         Ok(())
     }
@@ -207,12 +214,11 @@ impl Sorter {
     fn free_place(&self, folder: &str, source: &Path, file: &[u8]) -> io::Result<PathBuf> {
         let folder = self.out.join(folder);
         fs::create_dir_all(&folder)?;
-        let is_free = |name: &OsString| {
+        let name = names_for(source, file).into_iter().find(|name| {
             let mut alike = self.placed.get(&key(name)).into_iter().flatten();
             alike.all(|path| path.parent() != Some(&folder))
                 && folder.join(name).symlink_metadata().is_err()
-        };
-        let name = names_for(source, file).into_iter().find(is_free);
+        });
         Ok(folder.join(name.ok_or(io::ErrorKind::AlreadyExists)?))
     }
 
@@ -254,11 +260,11 @@ impl Sorter {
 
     /// Each sorted photo: its path below the folder, with a `/`, and its file.
     pub(crate) fn files(&self) -> Vec<(String, PathBuf)> {
-        let named = |path: &PathBuf| {
+        let named = self.placed.values().flatten().filter_map(|path| {
             let folder = path.parent()?.file_name()?.to_string_lossy();
             Some((format!("{folder}/{}", path.file_name()?.to_string_lossy()), path.clone()))
-        };
-        self.placed.values().flatten().filter_map(named).collect()
+        });
+        named.collect()
     }
 }
 

@@ -35,7 +35,7 @@ impl Model {
         self.answer_texts(Env::process(), numbers, texts).map(|(prediction, _)| prediction)
     }
 
-    /// The same, with a note if a text is empty, unreadable or was cut.
+    /// As [`Model::predict_text`], with a note if a text is empty, unreadable or was cut.
     pub(crate) fn answer_texts(
         &self,
         env: &Env,
@@ -50,6 +50,7 @@ impl Model {
         if texts.len() != columns.len() {
             return Err(PredictError::NeedsTexts(columns));
         }
+
         let mut row = super::scaled_row(Column::before_texts(inputs), numbers)?;
         row.resize(inputs.len(), 0);
         // Table cells are trimmed too.
@@ -123,16 +124,19 @@ impl Model {
             }
             *note = (!all.is_empty()).then(|| all.join("; "));
         }
+
         let others = Column::before_texts(&self.spec.form.table).len();
         let inputs = rows.rows().zip(tokenized.chunks(columns.len())).map(|(row, texts)| {
             let mut records = text_record::from_bytes(&row[..others]);
-            texts.iter().for_each(|text| records.extend(&text.record));
+            for text in texts {
+                records.extend(&text.record);
+            }
             text_record::from_bytes(&records)
         });
         Ok(inputs.collect())
     }
 
-    /// For at least one such input. They may come from a peer, so a missing part counts as empty.
+    /// The probabilities for one or more rows of [`Model::text_inputs`]. They may come from a peer, so a missing part counts as empty.
     pub(super) fn text_probabilities(
         &self,
         env: &Env,
@@ -152,6 +156,7 @@ impl Model {
             rows.push(row);
             texts.extend((0..columns).map(|_| records.next().unwrap_or_default()));
         }
+
         let features = encoder.features_on(pool, &texts, fidelity);
         let mut samples = Vec::new();
         for (row, features) in rows.iter().zip(features.chunks(features.len() / rows.len())) {

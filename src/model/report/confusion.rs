@@ -180,7 +180,9 @@ mod tests {
 
     fn found() -> (Results, Vec<String>) {
         let mut results = Results::new(3);
-        (0..8).for_each(|at| results.count(at / 4, (at >= 3).into()));
+        for at in 0..8 {
+            results.count(at / 4, (at >= 3).into());
+        }
         (results, ["cat", "<dog>", "owl"].map(String::from).into())
     }
 

@@ -19,7 +19,7 @@ use crate::{
 };
 
 impl Model {
-    /// Its training set, if `data` was opened from the same files but has another test split. That happens with
+    /// The model's training set, if `data` was opened from the same files but has another test split. That happens with
     /// continued models, and with those of versions up to 0.5.0. The files are read again.
     #[must_use]
     pub fn original_split(&self, data: &Data) -> Option<Data> {
@@ -137,12 +137,16 @@ impl Model {
         let lacking = |error: FeaturesError| MismatchError::Weights(error.to_string());
         attach_frozen(env, &self.spec).map_err(lacking)?;
         let threads = workers.count();
-        let background = Some(self.spec.background())
-            .filter(|background| *background != Background::Varied && data.id() != self.spec.data);
-        let pixels = |samples: &[u32]| match background {
-            Some(background) => self.adapted(data, samples, background),
-            None => data.test_batch(samples, threads),
+        let background = self.spec.background();
+        let adapts = background != Background::Varied && data.id() != self.spec.data;
+        let pixels = |samples: &[u32]| {
+            if adapts {
+                self.adapted(data, samples, background)
+            } else {
+                data.test_batch(samples, threads)
+            }
         };
+
         // Each member is a part of the work.
         let before = if self.is_ensemble() { all.len() } else { 0 };
         let total = before + all.len();
@@ -157,6 +161,7 @@ impl Model {
             )),
             None => None,
         };
+
         let mut answered = before;
         let Ok(()) = each_block(&mut &self.network, pixels, all, workers, |samples, answers| {
             done(

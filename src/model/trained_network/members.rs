@@ -40,12 +40,12 @@ impl QuickMember {
         &self.model
     }
 
-    /// Its share of the mean.
+    /// The quick member's share of the mean.
     pub(crate) fn percent(&self) -> u8 {
         self.percent
     }
 
-    /// For the test photos of a set that was read for the tuned member.
+    /// The answers for the test photos of a set that was read for the tuned member.
     pub(super) fn answer_test_photos(
         &self,
         env: &Env,
@@ -72,7 +72,7 @@ impl QuickMember {
         Ok(all)
     }
 
-    /// For square photos of another `side` than its own.
+    /// The answers for square photos of another `side` than the quick member's.
     pub(super) fn answer_resized(
         &self,
         env: &Env,
@@ -112,10 +112,9 @@ impl Model {
         metadata: &HashMap<String, String>,
         tensors: Vec<Tensor>,
     ) -> Option<Self> {
-        let of_member = |tensor: Tensor| {
+        let tensors = Vec::from_iter(tensors.into_iter().filter_map(|tensor| {
             Some(Tensor { name: tensor.name.strip_prefix(PREFIX)?.to_owned(), ..tensor })
-        };
-        let tensors = Vec::from_iter(tensors.into_iter().filter_map(of_member));
+        }));
         if tensors.is_empty() {
             return Some(self);
         }
@@ -189,12 +188,12 @@ impl Model {
         Ok(weighted_mean(own, &recorded.rows(&Vec::from_iter(0..data.shape().test)), quick.percent))
     }
 
-    /// Its own and that of any quick member. They name the pretrained networks that it needs.
+    /// The specs of the model and of any quick member.
     pub(crate) fn specs(&self) -> impl Iterator<Item = Spec> {
         [self.spec.clone()].into_iter().chain(self.member_spec())
     }
 
-    /// Those networks. Some may come twice.
+    /// The pretrained networks that the model needs. Some may come twice.
     pub(crate) fn pretrained_networks(&self) -> Vec<BackboneId> {
         let weights =
             Vec::from_iter(self.specs().filter_map(|spec| spec.pretrained_weights().cloned()));
@@ -210,7 +209,7 @@ impl Model {
         Some((SPEC, String::from_utf8_lossy(&self.network.second_member()?.spec).into_owned()))
     }
 
-    /// Those of any quick member, as a file names them.
+    /// The tensors of any quick member, as a file names them.
     pub(super) fn member_tensors(&self) -> Vec<Tensor> {
         let Some(quick) = self.network.second_member() else { return Vec::new() };
         let mut tensors = quick.network.tensors();
@@ -219,21 +218,23 @@ impl Model {
             shape: vec![1],
             data: vec![quick.percent.into()],
         });
-        tensors.iter_mut().for_each(|tensor| tensor.name.insert_str(0, PREFIX));
+        for tensor in &mut tensors {
+            tensor.name.insert_str(0, PREFIX);
+        }
         tensors
     }
 
-    /// All those of its file.
+    /// All tensors of the model's file.
     pub(crate) fn tensors(&self) -> Vec<Tensor> {
         self.network.tensors().into_iter().chain(self.member_tensors()).collect()
     }
 
-    /// The same as views, because the main network may be too large to copy.
+    /// All tensors of the model's file as views, because the main network may be too large to copy.
     pub(super) fn tensor_views<'a>(&'a self, of_member: &'a [Tensor]) -> Vec<TensorView<'a>> {
         self.network.tensor_views().into_iter().chain(of_member.iter().map(Tensor::view)).collect()
     }
 
-    /// That of its quick member, or its own if it reads features.
+    /// The spec of the quick member, or the model's own if it reads features.
     pub(crate) fn quick_spec(&self) -> Option<Spec> {
         self.specs().find(|spec| spec.form.backbone().is_some())
     }

@@ -167,7 +167,7 @@ impl Model {
         }
     }
 
-    /// The same without any quick member.
+    /// The probabilities of the main network, without any quick member.
     pub(super) fn own_probabilities(
         &self,
         env: &Env,
@@ -239,15 +239,16 @@ impl Model {
         if format == FileKind::Transformers {
             return write_transformers(env, path, &self.spec, network, &metadata).map_err(io);
         }
+
         let form = &quick.as_ref().map_or(self, QuickMember::model).spec.form;
-        let extractor = form.backbone().or(form.text_encoder());
-        let extractor = extractor
-            .filter(|_| format.is_complete())
-            .map(|id| Extractor::cached(env, id))
-            .transpose()?;
+        let extractor = match form.backbone().or(form.text_encoder()) {
+            Some(id) if format.is_complete() => Some(Extractor::cached(env, id)?),
+            _ => None,
+        };
         if let Some(Extractor::Texts(encoder)) = &extractor {
             metadata.insert("ffp2p.tokenizer".to_owned(), encoder.exported_tokenizer()?);
         }
+
         let quick = quick.as_ref().map(|quick| (quick.model().for_onnx(), quick.percent()));
         let onnx = || to_onnx(self.for_onnx(), quick, extractor.as_ref(), &metadata);
         let fill = |file: &mut fs::File| match format {
@@ -304,10 +305,12 @@ impl Model {
             entries.push(("ffp2p.photo", photo.to_string()));
         }
         if !form.table.is_empty() {
-            let trimmed =
-                |input: &Column| Column { name: input.name.trim_end().to_owned(), ..input.clone() };
-            let fields: Vec<_> =
-                Column::fields(&form.table).map(|(input, _)| trimmed(input)).collect();
+            let fields: Vec<_> = Column::fields(&form.table)
+                .map(|(input, _)| Column {
+                    name: input.name.trim_end().to_owned(),
+                    ..input.clone()
+                })
+                .collect();
             entries.push(("ffp2p.table", json!(fields).to_string()));
         }
         if form.has_texts() {
@@ -354,11 +357,11 @@ impl Model {
             return Err(wrong(format!("{length} bytes are more than {MAX_MODEL_BYTES}")));
         }
         let bytes = fs::read(path).map_err(io)?;
-        // Without them a tuned model can still be inspected and copied.
+        // Without its frozen weights, a tuned model can still be inspected and copied.
         Self::read(path, &bytes).inspect(|model| drop(attach_frozen(Env::process(), &model.spec)))
     }
 
-    /// Reads the bytes of such a file, which is called `path` in errors.
+    /// Reads the bytes of a model file, which is called `path` in errors.
     ///
     /// # Errors
     /// As [`Model::load`].
@@ -379,12 +382,14 @@ impl Model {
         };
         let spec = Spec::from_file(entry("ffp2p.spec")?.as_bytes())?;
         let said = entry("ffp2p.model")?.clone();
+
         let file = SafeTensors::deserialize(bytes).map_err(|error| wrong(error.to_string()))?;
         let tensors = from_safetensors(&file).map_err(wrong)?;
         let found = model_hash(&tensors).to_string();
         if found != said {
             return Err(ModelError::Hash { path: name, found, said });
         }
+
         let network = Network::from_tensors(spec.network.clone(), &tensors)?;
         let step = metadata.get("ffp2p.step").and_then(|step| step.parse().ok());
         let step = step.unwrap_or(spec.network.steps);
@@ -395,8 +400,7 @@ impl Model {
     }
 }
 
-// FOLDED: Lets a tuned transformer answer with the int8 activations of its training.
-
+/// Lets a tuned transformer answer with the int8 activations of its training.
 struct InferenceLayers<'a> {
     network: &'a Network,
     is_estimate: bool,

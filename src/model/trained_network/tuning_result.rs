@@ -28,7 +28,7 @@ use crate::{
 };
 
 impl Model {
-    /// Only a tuning with a baseline has more than this model.
+    /// The run's result. Only a tuning with a baseline has more than this model.
     pub(crate) fn into_result(mut self, env: &Env, which: Which) -> Result<Self, ModelError> {
         let quick_percent = match which {
             _ if self.spec.baseline().is_none() => 0,
@@ -45,7 +45,8 @@ impl Model {
         {
             self.network.calibrate(f32::from(fit.hundredths) / 100.0);
         }
-        if let Some(top) = self.network.shards().last().filter(|_| !self.spec.held_out().is_empty())
+        if let Some(top) = self.network.shards().last()
+            && !self.spec.held_out().is_empty()
         {
             self.spec.set_target(result_target(env, &self.spec, top, quick_percent));
         }
@@ -74,7 +75,7 @@ impl Model {
         )
     }
 
-    /// Its file, with its answers for the test samples of its data. The member of an ensemble has a `validation` too.
+    /// A quick model's file, with its answers for the test samples of its data. The member of an ensemble has a `validation` too.
     pub(crate) fn to_baseline_file(
         &self,
         env: &Env,

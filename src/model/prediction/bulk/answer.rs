@@ -6,14 +6,14 @@ use ndarray::ArrayView1;
 
 use crate::model::{prediction::Prediction, trained_network::Model};
 
-/// As many as `--top` can show. The others get a probability of 0.
+/// The classes that an answer keeps, which are as many as `--top` can show. The others get a probability of 0.
 const KEPT_CLASSES: usize = 256;
 const CLASS_BYTES: usize = size_of::<u16>() + size_of::<f32>();
 
 const UNFAMILIAR: u8 = 1;
 const INVERTED: u8 = 2;
 
-/// Any label may be part of an answer, so all are kept.
+/// The number of outputs that an answer keeps. Any label may be part of an answer, so all labels are kept.
 fn kept(model: &Model) -> usize {
     let outputs = model.spec.network.classes;
     if model.spec.target().is_class() { outputs.min(KEPT_CLASSES) } else { outputs }
@@ -66,8 +66,11 @@ impl Answer {
 
     /// `None` if the bytes are no answer of this model.
     pub(super) fn from_bytes(model: &Model, bytes: &[u8]) -> Option<Self> {
-        let (flags, classes) =
-            bytes.split_first().filter(|_| bytes.len() == Self::encoded_len(model))?;
+        if bytes.len() != Self::encoded_len(model) {
+            return None;
+        }
+
+        let (flags, classes) = bytes.split_first()?;
         let mut probabilities = vec![0.0; model.spec.network.classes];
         for [low, high, probability @ ..] in classes.as_chunks::<CLASS_BYTES>().0 {
             let label = usize::from(u16::from_le_bytes([*low, *high]));

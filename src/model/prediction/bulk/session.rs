@@ -35,11 +35,11 @@ use crate::{
     system::pool::Pool,
 };
 
-/// A lie voids answers, which another round computes again. After so many, this machine does the rest.
+/// A lie voids answers, which another round computes again. After this many rounds, this machine does the rest.
 const MAX_ROUNDS: usize = 4;
 
-pub(super) struct Sample {
-    pub(super) key: FileHash,
+struct Sample {
+    key: FileHash,
     state: State,
 }
 
@@ -49,8 +49,8 @@ enum State {
 }
 
 impl Sample {
-    /// `None` if it has its answer.
-    pub(super) fn input(&self) -> Option<&[u8]> {
+    /// The input for the model, or `None` if the sample has its answer.
+    fn input(&self) -> Option<&[u8]> {
         match &self.state {
             State::Input(input) => Some(input),
             State::Answered(_) => None,
@@ -70,14 +70,14 @@ pub(crate) struct Count {
 }
 
 /// Takes each sample of a pass, or `None` for an unreadable one. An error ends the pass.
-pub(super) type Offer<'a> = dyn FnMut(Option<&Sample>) -> Result<(), Cancelled> + 'a;
+type Offer<'a> = dyn FnMut(Option<&Sample>) -> Result<(), Cancelled> + 'a;
 
 pub(crate) struct Session<'a> {
-    pub(super) env: Env,
+    env: Env,
     inference: Arc<Inference>,
     pool: Arc<Pool>,
     journal: Option<AnswerJournal>,
-    /// With the model's file, which its helpers fetch.
+    /// The team, and the model's file that its helpers fetch.
     team: Option<(&'a Team, BlobRef)>,
     watch: &'a (dyn Fn(Count) + Sync),
     computed: AtomicUsize,
@@ -112,8 +112,8 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Rows of numbers get none, because they are answered as fast as they could be looked up. After an error it has one
-    /// that ends with the process.
+    /// Rows of numbers get no journal, because they are answered as fast as they could be looked up. After an error, the
+    /// session has a journal that ends with the process.
     pub(crate) fn open_journal(&mut self, audit_percent: u64) -> io::Result<()> {
         let model = self.inference.model();
         if model.spec.form.table.is_empty() || model.spec.form.has_texts() {
@@ -145,33 +145,25 @@ impl<'a> Session<'a> {
         self.computed.load(Relaxed)
     }
 
-    pub(super) fn pool(&self) -> &Pool {
-        &self.pool
-    }
-
-    pub(super) fn batch(&self) -> usize {
+    fn batch(&self) -> usize {
         self.inference.batch(&self.pool)
     }
 
-    pub(super) fn count_computed(&self, answers: usize) {
-        self.computed.fetch_add(answers, Relaxed);
-    }
-
     /// Reports the progress. It is the only place where a session pauses or is cancelled.
-    pub(super) fn report(&self, done: usize, of: usize) -> Result<(), Cancelled> {
+    fn report(&self, done: usize, of: usize) -> Result<(), Cancelled> {
         let is_unsaved = self.journal.as_ref().is_some_and(|journal| !journal.is_durable());
         (self.watch)(Count { done, of, computed: self.computed(), is_unsaved });
         self.env.check()
     }
 
     /// A helper's answer may have escaped the audits, so an impossible one counts as missing.
-    pub(super) fn look_up(&self, key: &FileHash) -> Option<Answer> {
+    fn look_up(&self, key: &FileHash) -> Option<Answer> {
         Answer::from_bytes(self.inference.model(), &self.journal.as_ref()?.get(key)?)
-            .filter(|answer| answer.is_possible(self.inference().model()))
+            .filter(|answer| answer.is_possible(self.inference.model()))
     }
 
     /// The sample with this `content`. Its `input` is only made if the journal has no answer.
-    pub(super) fn sample<E>(
+    fn sample<E>(
         &self,
         content: &[u8],
         input: impl FnOnce() -> Result<Vec<u8>, E>,
@@ -185,25 +177,28 @@ impl<'a> Session<'a> {
     }
 
     /// Computes and journals the missing answers of a batch.
-    pub(super) fn answer(&self, samples: Vec<Sample>) -> Vec<Answer> {
+    fn answer(&self, samples: Vec<Sample>) -> Vec<Answer> {
         let model = self.inference.model();
         let inputs = Vec::from_iter(samples.iter().filter_map(Sample::input));
-        self.count_computed(inputs.len());
+        self.computed.fetch_add(inputs.len(), Relaxed);
         let computed = self.inference.answer(&self.env, &self.pool, &inputs);
         let mut rows = computed.chunks(Answer::encoded_len(model));
-        let answer = |Sample { key, state }| {
+
+        let answers = samples.into_iter().map(|Sample { key, state }| {
             if let State::Answered(answer) = state {
                 return answer;
             }
             let row = rows.next().unwrap_or_default();
-            self.journal.iter().for_each(|journal| journal.add_own(&key, row));
+            if let Some(journal) = &self.journal {
+                journal.add_own(&key, row);
+            }
             Answer::from_bytes(model, row).expect("each input has got a well-formed answer")
-        };
-        samples.into_iter().map(answer).collect()
+        });
+        answers.collect()
     }
 
     /// Fills the journal with the `count` samples of a `pass`, if there is a team. Returns the result of the last pass.
-    pub(super) fn share<T>(
+    fn share<T>(
         &self,
         count: usize,
         pass: impl Fn(&mut Offer<'_>) -> T,
@@ -226,7 +221,9 @@ impl<'a> Session<'a> {
             );
             let computed_before = self.computed();
             let record = |work: &mut SharedWork<'_>, offered: usize| {
-                work.take_own().iter().for_each(|(key, row)| journal.add_own(key, row));
+                for (key, row) in work.take_own() {
+                    journal.add_own(&key, &row);
+                }
                 self.computed.store(computed_before + work.done(), Relaxed);
                 self.report(offered - work.open(), count)
             };
@@ -256,56 +253,7 @@ impl<'a> Session<'a> {
         }
         Ok(result)
     }
-}
 
-// FOLDED: Answers photos in their order, while other threads hash and decode the next ones.
-
-/// What may wait for a batch to fill up.
-const MAX_QUEUED: usize = 1024;
-const MAX_QUEUED_BYTES: usize = 256 << 20;
-
-/// Where the answers go.
-pub(crate) trait PhotoSink {
-    fn on_answer(&mut self, path: PathBuf, file: &[u8], answer: Answer);
-
-    fn on_failure(&mut self, path: PathBuf, error: PredictError);
-
-    fn on_remark(&mut self, _remark: &str) {}
-
-    /// If not, the `file` of an answer is empty.
-    fn needs_files(&self) -> bool {
-        false
-    }
-
-    /// Whether a photo needs no answer.
-    fn skips(&self, _path: &Path, _file: &[u8]) -> bool {
-        false
-    }
-
-    fn on_skipped(&mut self, _path: &Path, _file: &[u8]) {}
-
-    fn is_closed(&self) -> bool {
-        false
-    }
-}
-
-struct Scanned {
-    file: Vec<u8>,
-    sample: Sample,
-}
-
-impl Scanned {
-    /// Joins a photo's file and its sample. A flawed photo becomes a failure.
-    fn entry(
-        (entry, sample): (Entry<Vec<u8>>, Option<Result<Sample, ImageFlaw>>),
-    ) -> Option<Entry<Self>> {
-        entry.convert(|path, file| {
-            Some(Entry::new(path, sample?.map(|sample| Self { file, sample })))
-        })
-    }
-}
-
-impl Session<'_> {
     pub(crate) fn answer_photos(
         &self,
         sources: &PhotoSources,
@@ -371,7 +319,7 @@ impl Session<'_> {
         sources: &PhotoSources,
         each: &mut dyn FnMut(Entry<Scanned>) -> Result<bool, Cancelled>,
     ) -> Result<(), Cancelled> {
-        let images = self.inference().images();
+        let images = self.inference.images();
         let work = |entry: &Entry<Vec<u8>>| {
             entry.photo().map(|file| self.sample(file, || images.input(file)))
         };
@@ -385,7 +333,7 @@ impl Session<'_> {
         };
 
         thread::scope(|scope| {
-            let mut pass = ParallelPass::new(scope, decoding_threads(self.pool().count()), &work);
+            let mut pass = ParallelPass::new(scope, decoding_threads(self.pool.count()), &work);
             let is_complete = sources.read(&mut |entry| {
                 let is_end = entry.is_end();
                 let bytes = entry.photo().map_or(0, Vec::len);
@@ -398,13 +346,128 @@ impl Session<'_> {
         });
         outcome.map(drop)
     }
+
+    /// Answers the rows of a table, a block at a time. The journal knows a row with free text by its inputs.
+    pub(crate) fn answer_table<E: From<DataError> + From<FeaturesError> + From<Cancelled>>(
+        &self,
+        table: &PredictionInput<'_>,
+        mut each: impl FnMut(&PredictionBlock<'_>, RowAnswers) -> Result<(), E>,
+    ) -> Result<(), E> {
+        if let Some(encoder) = self.inference.encoder() {
+            self.share(table.count(), |offer| {
+                table.each_block(|block| {
+                    for sample in self.text_samples(encoder, block, &mut [])? {
+                        offer(Some(&sample))?;
+                    }
+                    Ok::<_, E>(())
+                })
+            })?
+            .transpose()?;
+        }
+
+        let mut done = 0;
+        let mut advance = |rows| {
+            done += rows;
+            self.report(done, table.count())
+        };
+        table.each_block(|block| each(block, self.answer_block::<E>(block, &mut advance)?))
+    }
+
+    fn text_samples(
+        &self,
+        encoder: &TextEncoder,
+        block: &PredictionBlock<'_>,
+        notes: &mut [Option<String>],
+    ) -> Result<Vec<Sample>, FeaturesError> {
+        let model = self.inference.model();
+        let inputs =
+            model.text_inputs(encoder, block.samples(), block.texts(), notes, &self.pool)?;
+        Ok(self.pool.map(&inputs, |input| {
+            let Ok(sample) = self.sample(input, || Ok::<_, Infallible>(input.clone()));
+            sample
+        }))
+    }
+
+    fn answer_block<E: From<FeaturesError> + From<Cancelled>>(
+        &self,
+        block: &PredictionBlock<'_>,
+        advance: &mut dyn FnMut(usize) -> Result<(), Cancelled>,
+    ) -> Result<RowAnswers, E> {
+        let model = self.inference.model();
+        let count = block.samples().count();
+        let Some(encoder) = self.inference.encoder() else {
+            self.computed.fetch_add(count, Relaxed);
+            let answers = model.answer_block(&self.env, block, &self.pool)?;
+            advance(count)?;
+            return Ok(answers);
+        };
+
+        let mut notes = block.notes().to_vec();
+        let mut samples = self.text_samples(encoder, block, &mut notes)?.into_iter();
+        let mut probabilities = Array2::zeros((count, model.spec.network.classes));
+        for first in (0..count).step_by(self.batch()) {
+            let answers = self.answer(samples.by_ref().take(self.batch()).collect());
+            for (row, answer) in (first..).zip(&answers) {
+                probabilities
+                    .row_mut(row)
+                    .assign(&ArrayView1::from(&answer.prediction.probabilities));
+            }
+            advance(answers.len())?;
+        }
+        Ok(RowAnswers { probabilities, notes })
+    }
+}
+
+/// The most photos, and bytes of them, that wait for a batch to fill up.
+const MAX_QUEUED: usize = 1024;
+const MAX_QUEUED_BYTES: usize = 256 << 20;
+
+/// Where the answers go.
+pub(crate) trait PhotoSink {
+    fn on_answer(&mut self, path: PathBuf, file: &[u8], answer: Answer);
+
+    fn on_failure(&mut self, path: PathBuf, error: PredictError);
+
+    fn on_remark(&mut self, _remark: &str) {}
+
+    /// Whether the sink needs each photo's bytes. Otherwise the `file` of an answer is empty.
+    fn needs_files(&self) -> bool {
+        false
+    }
+
+    /// Whether a photo needs no answer.
+    fn skips(&self, _path: &Path, _file: &[u8]) -> bool {
+        false
+    }
+
+    fn on_skipped(&mut self, _path: &Path, _file: &[u8]) {}
+
+    fn is_closed(&self) -> bool {
+        false
+    }
+}
+
+struct Scanned {
+    file: Vec<u8>,
+    sample: Sample,
+}
+
+impl Scanned {
+    /// Joins a photo's file and its sample. A flawed photo becomes a failure.
+    fn entry(
+        (entry, sample): (Entry<Vec<u8>>, Option<Result<Sample, ImageFlaw>>),
+    ) -> Option<Entry<Self>> {
+        entry.convert(|path, file| {
+            Some(Entry::new(path, sample?.map(|sample| Self { file, sample })))
+        })
+    }
 }
 
 /// The entries from the first one that lacks its answer.
 #[derive(Default)]
 struct Waiting {
     entries: Vec<Entry<Vec<u8>>>,
-    /// One for each photo among them.
+    /// A sample for each photo in `entries`.
     samples: Vec<Sample>,
     unanswered: usize,
     bytes: usize,
@@ -421,10 +484,12 @@ struct Queue<'a> {
 impl Queue<'_> {
     /// Passes on the entries up to the first that the journal lacks, and returns their number.
     fn replay(&mut self, outline: Vec<Entry<FileHash>>) -> usize {
-        let session = self.session;
-        let answered = |path, key| Some(Entry::Photo(path, (Vec::new(), session.look_up(&key)?)));
         let mut replayed = 0;
-        for entry in outline.into_iter().map_while(|entry| entry.convert(answered)) {
+        for entry in outline {
+            let answered = entry.convert(|path, key| {
+                Some(Entry::Photo(path, (Vec::new(), self.session.look_up(&key)?)))
+            });
+            let Some(entry) = answered else { break };
             self.pass_on(entry);
             replayed += 1;
         }
@@ -459,9 +524,12 @@ impl Queue<'_> {
     fn flush(&mut self) -> Result<(), Cancelled> {
         let Waiting { entries, samples, .. } = take(&mut self.waiting);
         let mut answers = self.session.answer(samples).into_iter();
-        let mut answered = |path, file| Some(Entry::Photo(path, (file, answers.next()?)));
-        for entry in entries.into_iter().filter_map(|entry| entry.convert(&mut answered)) {
-            self.pass_on(entry);
+        for entry in entries {
+            if let Some(entry) =
+                entry.convert(|path, file| Some(Entry::Photo(path, (file, answers.next()?))))
+            {
+                self.pass_on(entry);
+            }
         }
         self.session.report(self.done, self.count)
     }
@@ -471,80 +539,8 @@ impl Queue<'_> {
         match entry {
             Entry::Photo(path, (file, answer)) => self.sink.on_answer(path, &file, answer),
             Entry::Failure(path, error) => self.sink.on_failure(path, error),
-            Entry::End(remark) => remark.iter().for_each(|remark| self.sink.on_remark(remark)),
+            Entry::End(Some(remark)) => self.sink.on_remark(&remark),
+            Entry::End(None) => {}
         }
-    }
-}
-
-// FOLDED: Answers the rows of a table, a block at a time. The journal knows a row with free text by its inputs.
-
-impl Session<'_> {
-    pub(crate) fn answer_table<E: From<DataError> + From<FeaturesError> + From<Cancelled>>(
-        &self,
-        table: &PredictionInput<'_>,
-        mut each: impl FnMut(&PredictionBlock<'_>, RowAnswers) -> Result<(), E>,
-    ) -> Result<(), E> {
-        if let Some(encoder) = self.inference().encoder() {
-            let offer_all = |offer: &mut Offer<'_>| {
-                table.each_block(|block| {
-                    for sample in self.text_samples(encoder, block, &mut [])? {
-                        offer(Some(&sample))?;
-                    }
-                    Ok::<_, E>(())
-                })
-            };
-            self.share(table.count(), offer_all)?.transpose()?;
-        }
-
-        let mut done = 0;
-        let mut advance = |rows| {
-            done += rows;
-            self.report(done, table.count())
-        };
-        table.each_block(|block| each(block, self.answer_block::<E>(block, &mut advance)?))
-    }
-
-    fn text_samples(
-        &self,
-        encoder: &TextEncoder,
-        block: &PredictionBlock<'_>,
-        notes: &mut [Option<String>],
-    ) -> Result<Vec<Sample>, FeaturesError> {
-        let model = self.inference().model();
-        let inputs =
-            model.text_inputs(encoder, block.samples(), block.texts(), notes, self.pool())?;
-        Ok(self.pool().map(&inputs, |input| {
-            let Ok(sample) = self.sample(input, || Ok::<_, Infallible>(input.clone()));
-            sample
-        }))
-    }
-
-    fn answer_block<E: From<FeaturesError> + From<Cancelled>>(
-        &self,
-        block: &PredictionBlock<'_>,
-        advance: &mut dyn FnMut(usize) -> Result<(), Cancelled>,
-    ) -> Result<RowAnswers, E> {
-        let model = self.inference().model();
-        let count = block.samples().count();
-        let Some(encoder) = self.inference().encoder() else {
-            self.count_computed(count);
-            let answers = model.answer_block(&self.env, block, self.pool())?;
-            advance(count)?;
-            return Ok(answers);
-        };
-
-        let mut notes = block.notes().to_vec();
-        let mut samples = self.text_samples(encoder, block, &mut notes)?.into_iter();
-        let mut probabilities = Array2::zeros((count, model.spec.network.classes));
-        for first in (0..count).step_by(self.batch()) {
-            let answers = self.answer(samples.by_ref().take(self.batch()).collect());
-            for (row, answer) in (first..).zip(&answers) {
-                probabilities
-                    .row_mut(row)
-                    .assign(&ArrayView1::from(&answer.prediction.probabilities));
-            }
-            advance(answers.len())?;
-        }
-        Ok(RowAnswers { probabilities, notes })
     }
 }

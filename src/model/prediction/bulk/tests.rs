@@ -55,8 +55,9 @@ struct Archive {
 impl Archive {
     fn new() -> Self {
         let photos = tempfile::tempdir().unwrap();
-        (0..PHOTOS as u64)
-            .for_each(|at| write_photo(&photos.path().join(format!("{at:03}.png")), at));
+        for at in 0..PHOTOS as u64 {
+            write_photo(&photos.path().join(format!("{at:03}.png")), at);
+        }
         Self { photos, cache: tempfile::tempdir().unwrap(), model: model(1) }
     }
 
@@ -72,11 +73,16 @@ impl Archive {
         let file = BlobRef { hash: Hash([0; 32]), size: 0 };
         let round = of_helper.round(file);
         let team = Team::new(PieceLeases::new(audit_percent, 1));
-        helpers.iter().for_each(|helper| team.admit(*helper));
+        for helper in helpers {
+            team.admit(*helper);
+        }
         // Helpers deliver only once all have a piece, or the first would get them all.
         let help = |count: Count| {
             let leases = team.leases();
-            for (helper, piece) in leases.iter().filter(|_| leases.len() >= helpers.len()) {
+            if leases.len() < helpers.len() {
+                return;
+            }
+            for (helper, piece) in &leases {
                 let piece_inputs = team.inputs(&piece.hash).unwrap();
                 let mut inputs = round.format.split(&piece_inputs);
                 if *helper == LIAR && count.done >= lies_from {
@@ -205,8 +211,9 @@ fn a_lie_voids_what_helpers_have_left_in_the_journal() {
 
     archive.remove_journal();
     archive.predict(5, &[LIAR], usize::MAX);
-    (1000..1200)
-        .for_each(|seed| write_photo(&archive.photos.path().join(format!("new{seed}.png")), seed));
+    for seed in 1000..1200 {
+        write_photo(&archive.photos.path().join(format!("new{seed}.png")), seed);
+    }
     let (all, computed) = archive.predict(5, &[LIAR], 0);
     assert!(all[..PHOTOS] == answers && computed > 200 + PHOTOS / 2, "{computed}");
     assert_eq!(archive.journal_file("helpers").metadata().unwrap().len(), 0);
