@@ -26,7 +26,7 @@ use crate::{
         progress::{JobProgress, Progress},
         reports::Report,
     },
-    ff::Objective,
+    ff::{Label, Objective},
     model::{
         LISTED_PAIRS, MAX_MISTAKES, Model, Results, known_labels_in, other_correct,
         report::{
@@ -50,12 +50,14 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
         let text = "--test-share 0 leaves nothing to evaluate; leave it out, and name samples that the model has not seen";
         return Err(CommandError::Usage(text.to_owned()));
     }
+    let env = Env::process();
     let pool = Pool::new(thread_count(args.threads, 1)?);
     let kinds = "a .csv file, or an .svg picture";
     check_output("--confusion", args.confusion.as_deref(), &["csv", "svg"], kinds)?;
     let kinds = "a .csv or .json file, or an .svg picture";
     check_output("--worst", args.worst.as_deref(), &["csv", "json", "svg"], kinds)?;
     check_output("--plot", args.plot.as_deref(), &["svg"], "an .svg picture")?;
+
     let source: Source = args.data.parse()?;
     let model = load_model(&args.model)?;
     metrics::check(&model.spec, &args)?;
@@ -63,80 +65,101 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
         .with_target(args.target.as_deref())?
         .with_label_columns(&args.repeated_target.label_columns);
     require_backbone_of_file(&model)?;
+
     let mut sink = JobProgress::new(view::for_command(args.json, false)).after_a_second();
     let data = {
-        let reader = Reader::for_spec(Env::process(), &model.spec, &mut sink);
-        let read = || reader.read_unseen(&model.spec, &request, args.test_share);
-        reader.following_changes(&request.source, read)?
+        let reader = Reader::for_spec(env, &model.spec, &mut sink);
+        reader.following_changes(&request.source, || {
+            reader.read_unseen(&model.spec, &request, args.test_share)
+        })?
     };
     let data =
         data.ok_or_else(|| CommandError::Usage(format!("--data {}: {ALL_SEEN}", args.data)))?;
+
     let mismatch = |error| CommandError::Usage(format!("--data {}: {error}", args.data));
     if !model.spec.target().is_class() {
         let measured = model
-            .measure(
-                Env::process(),
-                &data,
-                &pool,
-                &mut Progress::new(Env::process(), &mut sink).follow(Stage::Evaluate),
-            )
+            .measure(env, &data, &pool, &mut Progress::new(env, &mut sink).follow(Stage::Evaluate))
             .map_err(mismatch)?;
         data.check().map_err(|error| CommandError::Failed(error.to_string()))?;
         drop(sink);
         print_remarks(&model.spec, &data);
         return metrics::report(&args, &model, &request.source, &data, &measured, &pool);
     }
+
     let labels = known_labels_in(&model.spec, &data).map_err(mismatch)?;
     let judged = model
         .results(
-            Env::process(),
+            env,
             &data,
             &labels,
             &pool,
-            &mut Progress::new(Env::process(), &mut sink).follow(Stage::Evaluate),
+            &mut Progress::new(env, &mut sink).follow(Stage::Evaluate),
         )
         .map_err(mismatch)?;
     data.check().map_err(|error| CommandError::Failed(error.to_string()))?;
     // Flushes the progress notes before the result.
     drop(sink);
     print_remarks(&model.spec, &data);
-    let mut unknown = BTreeMap::new();
-    for (own, _) in
-        data.test_split().labels().iter().zip(&labels).filter(|(_, label)| label.is_none())
-    {
-        *unknown.entry(data.names()[usize::from(*own)].clone()).or_default() += 1;
-    }
+
+    let unknown = unknown_classes(&data, &labels);
     if layout::is_wanted(args.json, args.verbose) {
         print_table(&model.spec, &judged, unknown);
     } else {
         report(&model, &data, &judged, unknown, args.json);
     }
     if !args.json {
-        columns::importance(Env::process(), &model, &data, &pool)
-            .iter()
-            .for_each(|text| line(text));
+        if let Some(text) = columns::importance(env, &model, &data, &pool) {
+            line(&text);
+        }
     }
+    save_files(&args, &request, &model, &data, &judged)
+}
+
+/// The number of test samples of each class that has no label in the model.
+fn unknown_classes(data: &Data, labels: &[Option<Label>]) -> BTreeMap<String, usize> {
+    let mut unknown = BTreeMap::new();
+    for (own, label) in data.test_split().labels().iter().zip(labels) {
+        if label.is_none() {
+            *unknown.entry(data.names()[usize::from(*own)].clone()).or_default() += 1;
+        }
+    }
+    unknown
+}
+
+/// Writes the files of `--confusion` and `--worst`.
+fn save_files(
+    args: &EvalArgs,
+    request: &DataRequest,
+    model: &Model,
+    data: &Data,
+    judged: &Results,
+) -> Result<(), CommandError> {
     let names = model.spec.form.names(model.spec.network.classes);
     if let Some(path) = &args.confusion {
-        let bytes = match has_extension(path, "csv") {
-            true => confusion::csv(&judged, &names),
-            false => confusion::svg(&judged, &names).into_bytes(),
+        let bytes = if has_extension(path, "csv") {
+            confusion::csv(judged, &names)
+        } else {
+            confusion::svg(judged, &names).into_bytes()
         };
         save(path, &bytes)?;
     }
-    args.worst.as_deref().map_or(Ok(()), |path| {
-        save(path, &worst_file(&request, args.json, path, &model, &data, &judged)?)
-    })
+    if let Some(path) = &args.worst {
+        save(path, &worst_file(request, args.json, path, model, data, judged)?)?;
+    }
+    Ok(())
 }
 
 fn print_remarks(spec: &Spec, data: &Data) {
-    if let Some(found) =
-        data.found().filter(|_| data.id() != spec.data && !data.remarks().is_empty())
+    if let Some(found) = data.found()
+        && data.id() != spec.data
+        && !data.remarks().is_empty()
     {
         view::remark(&found);
     } else {
-        let warnings = data.remarks().iter().filter_map(Remark::warning_about_split);
-        warnings.for_each(|warning| view::remark(&warning));
+        for warning in data.remarks().iter().filter_map(Remark::warning_about_split) {
+            view::remark(&warning);
+        }
     }
 }
 
@@ -188,17 +211,22 @@ fn report(
         };
         line(&report.to_json());
     } else {
-        let lead = |is_lead| if is_lead { " (the run's)" } else { "" };
-        let by_softmax = model.spec.classifier == Classifier::Softmax;
+        let own = " (the run's)";
+        let (softmax_mark, other_mark) =
+            if model.spec.classifier == Classifier::Softmax { (own, "") } else { ("", own) };
         line(&format!("model {hash}"));
-        line(&format!("{:10} {:.2} %{}", "softmax", softmax * 100.0, lead(by_softmax)));
-        line(&format!("{name:10} {:.2} %{}", other * 100.0, lead(!by_softmax)));
+        line(&format!("{:10} {:.2} %{softmax_mark}", "softmax", softmax * 100.0));
+        line(&format!("{name:10} {:.2} %{other_mark}", other * 100.0));
         if judged.has_many_classes() {
             line(&format!("{:10} {:.2} %", "top 5", judged.top5_accuracy() * 100.0));
         }
         line(&format!("on {} test samples of {}", found.samples, data.id()));
-        unknown_note(&model.spec, judged, unknown_classes).iter().for_each(|text| line(text));
-        confusion::lines(judged, &names).iter().for_each(|text| line(text));
+        if let Some(text) = unknown_note(&model.spec, judged, unknown_classes) {
+            line(&text);
+        }
+        for text in confusion::lines(judged, &names) {
+            line(&text);
+        }
     }
 }
 
@@ -304,8 +332,6 @@ fn worst_file(
     all.sort_by(|one, other| other.confidence.total_cmp(&one.confidence));
     Ok(if has_extension(path, "csv") { mistakes::csv(&all, data) } else { mistakes::json(&all) })
 }
-
-// FOLDED: The files that `eval` writes.
 
 pub(super) fn has_extension(path: &Path, extension: &str) -> bool {
     path.extension().is_some_and(|own| own.eq_ignore_ascii_case(extension))

@@ -25,7 +25,6 @@ use crate::{
         joining::{model_fetching::IfUnfinished, network::endpoint::Online},
         lifecycle::exporting::{Query, export},
     },
-    spec::Spec,
     store::kept::{
         assembly::{assemble, run_in_store},
         choice::check_run,
@@ -49,12 +48,14 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
             online.block_on(from_anywhere(&args, network, &mut *sink))?
         }
     };
+
     check_which(args.which, &model)?;
     let format = args.format.unwrap_or_else(|| FileKind::of(&args.out));
-    let unfit = |error| CommandError::Usage(format!("--out {}: {error}", shown_path(&args.out)));
     // A model that is too large for another format ends with code 1 when it is written, as in version 0.2.0.
     if [FileKind::Timm, FileKind::Transformers].contains(&format) {
-        format.check(&model.spec).map_err(unfit)?;
+        format.check(&model.spec).map_err(|error| {
+            CommandError::Usage(format!("--out {}: {error}", shown_path(&args.out)))
+        })?;
     }
     if format.is_complete() {
         match args.model {
@@ -62,6 +63,7 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
             None => require_backbone(&model, network.as_ref())?,
         }
     }
+
     if format == FileKind::Transformers && !args.json {
         note(
             &mut *sink,
@@ -71,7 +73,9 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     if let Some(caveat) = model.write_ordered(Env::process(), &args.out, format, &[])? {
         view::remark(&caveat);
     }
-    args.trained_by.iter().try_for_each(|path| model.save_trained_by(path))?;
+    if let Some(path) = &args.trained_by {
+        model.save_trained_by(path)?;
+    }
     report_saved(&args, &model, format, sink);
     Ok(())
 }
@@ -90,8 +94,12 @@ fn report_saved(args: &ExportArgs, model: &Model, format: FileKind, mut sink: Bo
             ))
             .print();
         }
-        return view::saved_lines(&file, format).iter().for_each(StatusLine::print);
+        for line in view::saved_lines(&file, format) {
+            line.print();
+        }
+        return;
     }
+
     let model = model.hash().to_string();
     sink.on_event(&Event::Saved { file, model: model.clone() });
     if !args.json {
@@ -133,10 +141,12 @@ fn check_args(args: &ExportArgs) -> Result<(), CommandError> {
             CommandError::Usage(format!("--out {}: {error}", shown_path(&args.out)))
         })?,
     }
-    args.trained_by.iter().try_for_each(|path| check_writable("--trained-by", path))?;
-    if args.trained_by.as_deref().is_some_and(|path| output_file::is_same(path, &args.out)) {
-        let text = "--trained-by: this is the file of --out; name another";
-        return Err(CommandError::Usage(text.to_owned()));
+    if let Some(path) = &args.trained_by {
+        check_writable("--trained-by", path)?;
+        if output_file::is_same(path, &args.out) {
+            let text = "--trained-by: this is the file of --out; name another";
+            return Err(CommandError::Usage(text.to_owned()));
+        }
     }
     Ok(args.run.as_deref().map_or(Ok(()), check_run)?)
 }
@@ -178,14 +188,13 @@ async fn from_anywhere(
         (false, true) => IfUnfinished::Wait,
         (false, false) => IfUnfinished::Fail,
     };
-    let check = |spec: &Spec| check_out(out_file(args), spec, args.which);
     let query = Query {
         asked: args.run.as_deref(),
         if_unfinished,
         which: args.which,
         takes_stored: !names_network(args) || args.run.is_some(),
         awaits_start: args.wait,
-        check: &check,
+        check: &|spec| check_out(out_file(args), spec, args.which),
     };
     unlocking(network, async |network| export(Env::process(), network, query, sink).await).await
 }

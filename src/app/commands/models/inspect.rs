@@ -201,10 +201,12 @@ fn trainers_as_text(layer: &Trainers) -> String {
     if all == 0 {
         return "no trainer is on record".to_owned();
     }
-    let one = |(peer, chapters): &(NodeId, u64)| {
-        format!("{peer} {:.0} %", 100.0 * *chapters as f64 / all as f64)
-    };
-    let listed: Vec<String> = layer.iter().take(MAX_MACHINES).map(one).collect();
+
+    let listed: Vec<String> = layer
+        .iter()
+        .take(MAX_MACHINES)
+        .map(|(peer, chapters)| format!("{peer} {:.0} %", 100.0 * *chapters as f64 / all as f64))
+        .collect();
     let rest = match layer.len().saturating_sub(MAX_MACHINES) {
         0 => String::new(),
         more => format!(" and {more} more"),

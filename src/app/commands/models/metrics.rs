@@ -83,7 +83,9 @@ pub(super) fn report(
                 listed_names(&unknown)
             ));
         }
-        columns::importance(Env::process(), model, data, pool).iter().for_each(|text| line(text));
+        if let Some(text) = columns::importance(Env::process(), model, data, pool) {
+            line(&text);
+        }
     }
     if let Some(path) = &args.plot {
         save(
@@ -128,7 +130,7 @@ fn print_labels(metrics: &Metrics, names: &[String]) {
     for (name, own) in labels {
         let [precision, recall, f1, average] =
             [own.precision, own.recall, own.f1, own.average_precision]
-                .map(|share| percent(Some(share).filter(|_| own.samples > 0)));
+                .map(|share| percent((own.samples > 0).then_some(share)));
         table.push([name.clone(), precision, recall, f1, average, own.samples.to_string()]);
     }
     table.print();

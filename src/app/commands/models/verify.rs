@@ -41,6 +41,7 @@ pub(crate) fn run(args: VerifyArgs) -> Result<(), CommandError> {
         let text = "it was taken out before its run was complete; export it again when the run is";
         return Err(CommandError::Usage(format!("{}: {text}", shown_path(&args.model))));
     }
+
     let mut sink = JobProgress::new(view::for_command(args.json, args.verbose)).after_a_second();
     let run = run_of(&model, &args, &mut sink)?;
     let message = "training the run again, to compare; this takes as long as on one machine";
@@ -56,6 +57,7 @@ pub(crate) fn run(args: VerifyArgs) -> Result<(), CommandError> {
     let options = TrainOptions { threads, stop: signals.flag(), ..TrainOptions::default() };
     let (again, _) =
         train_and_store(Env::process(), &run, options, which, &JobControl::new(), &mut sink)?;
+
     if let Some(difference) = difference(&model, &again) {
         return Err(CommandError::Failed(format!(
             "{} is not what its run gives: {difference}; {CAUSES}",
@@ -148,12 +150,13 @@ fn data_of(
 
 /// How two models of one run differ.
 fn difference(one: &Model, other: &Model) -> Option<String> {
-    let temperature = |model: &Model| model.quick_spec().map(|spec| spec.form.divisor());
-    if temperature(one) != temperature(other) {
+    let temperatures = [one, other].map(|model| model.quick_spec().map(|spec| spec.form.divisor()));
+    if temperatures[0] != temperatures[1] {
         return Some("its quick model counts differently".to_owned());
     }
-    let targets = |model: &Model| Vec::from_iter(model.specs().map(|spec| spec.target().clone()));
-    if targets(one) != targets(other) {
+    let targets =
+        [one, other].map(|model| Vec::from_iter(model.specs().map(|spec| spec.target().clone())));
+    if targets[0] != targets[1] {
         return Some("its calibration differs".to_owned());
     }
     let mut pairs = one.tensors().into_iter().zip(other.tensors());

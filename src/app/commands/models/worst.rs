@@ -24,7 +24,7 @@ pub(super) fn on_test_samples(
     names: &[String],
     paths: &PhotoPaths,
 ) -> Vec<NamedMistake> {
-    let named = |mistake: &WrongAnswer| {
+    let named = mistakes.iter().map(|mistake| {
         let label = names[usize::from(mistake.label)].clone();
         let sample = mistake.sample as usize;
         NamedMistake {
@@ -36,8 +36,8 @@ pub(super) fn on_test_samples(
             sample: Some(mistake.sample),
             row: TableRow::of_test_sample(data, sample),
         }
-    };
-    mistakes.iter().map(named).collect()
+    });
+    named.collect()
 }
 
 /// The photos of the source that `tested` lacks, as far as a model that has not seen them disputes their labels.
@@ -52,9 +52,11 @@ pub(super) fn on_training_photos(
     if paths.are_all_among(&tested) {
         return Ok(Vec::new());
     }
+
+    let env = Env::process();
     let request = request.with_reading(Reading { test_only: false, ..request.reading.clone() });
     let spec = &model.spec;
-    let reader = Reader::for_spec(Env::process(), spec, &mut sink);
+    let reader = Reader::for_spec(env, spec, &mut sink);
     let source = &request.source;
     let data = match (spec.form.backbone(), spec.form.frame()) {
         (Some(_), _) => reader.surviving_changes(source, || reader.read_for(spec, &request))?,
@@ -67,6 +69,7 @@ pub(super) fn on_training_photos(
         )),
     };
     drop(reader);
+
     let Some(CrossValidation { data, folds, warning }) = CrossValidation::new(&data) else {
         return Ok(Vec::new());
     };
@@ -75,12 +78,15 @@ pub(super) fn on_training_photos(
     memory::require(data.sample_count() as u64 * photo_bytes as u64)
         .map_err(|error| CommandError::Failed(error.to_string()))?;
     let mut judged = Vec::new();
-    for fold in judge_folds::<CommandError>(Env::process(), &data, &folds, &mut sink) {
+    for fold in judge_folds::<CommandError>(env, &data, &folds, &mut sink) {
         judged.extend(fold?);
     }
     // Clears the progress before the notes.
     drop(sink);
-    warning.iter().for_each(|warning| view::remark(warning));
+    if let Some(warning) = &warning {
+        view::remark(warning);
+    }
+
     judged.retain(|photo| !tested.contains(&photo.file));
     let all = judged.len();
     judged.retain(|photo| photo.label != photo.prediction.label);
@@ -91,7 +97,8 @@ pub(super) fn on_training_photos(
             counted(all, "training photo")
         ));
     }
-    let named = |JudgedPhoto { file, label, prediction }: JudgedPhoto| {
+
+    let named = judged.into_iter().map(|JudgedPhoto { file, label, prediction }| {
         let label: &String = &data.names()[label];
         NamedMistake {
             path: paths.find(&file, &["train", label]).unwrap_or_default().to_owned(),
@@ -102,6 +109,6 @@ pub(super) fn on_training_photos(
             sample: None,
             row: TableRow::default(),
         }
-    };
-    Ok(judged.into_iter().map(named).collect())
+    });
+    Ok(named.collect())
 }

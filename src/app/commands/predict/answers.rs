@@ -1,4 +1,4 @@
-//! Prints predictions as text or JSON.
+//! Prints predictions as text or JSON, and their summary.
 
 use std::{
     cmp::Reverse,
@@ -22,7 +22,7 @@ use crate::{
 pub(super) struct Answers {
     form: AnswerForm,
     json: bool,
-    /// Whether they go to a file instead of being printed as text.
+    /// Whether the answers go to a file instead of being printed as text.
     is_quiet: bool,
     /// Whether the folders show the answers, and which photos are unfamiliar.
     is_sorted: bool,
@@ -56,10 +56,10 @@ impl Answers {
         self.summary.add(&labels, is_unfamiliar || is_unsure);
     }
 
-    /// A script that reads the answers gets none. Nor does a mere sorting, which counts its folders.
+    /// A script that reads the answers gets no summary. Nor does a mere sorting, which counts its folders.
     pub(super) fn print_summary(&self, computed: usize) {
-        let is_wanted = self.is_quiet || !self.is_sorted && io::stderr().is_terminal();
-        if is_wanted && !self.json && self.summary.answered() > 1 {
+        let is_wanted = self.is_quiet || (!self.is_sorted && io::stderr().is_terminal());
+        if is_wanted && !self.json && self.summary.answered > 1 {
             self.remark(&self.summary.in_words(self.form.names(), self.failed, computed));
         }
     }
@@ -109,7 +109,7 @@ impl Answers {
         self.counter.line(&answer.to_string());
     }
 
-    /// For a record that holds no sample, which is no failure.
+    /// Prints a record that holds no sample, which is no failure.
     pub(super) fn print_unanswered(&self, row: &str, number: usize, reason: &str) {
         if self.json {
             self.counter.line(&json!({ "file": row, "line": number, "error": reason }).to_string());
@@ -128,7 +128,7 @@ impl Answers {
     }
 
     pub(super) fn has_photos(&self) -> bool {
-        self.summary.answered() > 0
+        self.summary.answered > 0
     }
 
     pub(super) fn failed(&self) -> u64 {
@@ -136,33 +136,30 @@ impl Answers {
     }
 }
 
-// FOLDED: The counts with which `predict` ends.
-
-/// Rarer classes are only counted.
+/// The most classes that the summary names. Rarer ones are only counted.
 const MAX_LISTED: usize = 200;
 
-pub(super) struct Summary {
+/// The counts with which `predict` ends.
+struct Summary {
     answered: usize,
     by_label: Vec<u64>,
     unsure: u64,
 }
 
 impl Summary {
-    pub(super) fn new(classes: usize) -> Self {
+    fn new(classes: usize) -> Self {
         Self { answered: 0, by_label: vec![0; classes], unsure: 0 }
     }
 
-    pub(super) fn add(&mut self, labels: &[usize], is_unsure: bool) {
+    fn add(&mut self, labels: &[usize], is_unsure: bool) {
         self.answered += 1;
-        labels.iter().for_each(|label| self.by_label[*label] += 1);
+        for &label in labels {
+            self.by_label[label] += 1;
+        }
         self.unsure += u64::from(is_unsure);
     }
 
-    pub(super) fn answered(&self) -> usize {
-        self.answered
-    }
-
-    pub(super) fn in_words(&self, names: &[String], unreadable: u64, computed: usize) -> String {
+    fn in_words(&self, names: &[String], unreadable: u64, computed: usize) -> String {
         let mut classes =
             Vec::from_iter(names.iter().zip(&self.by_label).filter(|(_, count)| **count > 0));
         classes.sort_by_key(|(_, count)| Reverse(**count));
@@ -175,14 +172,13 @@ impl Summary {
         let colon = if classes.is_empty() { "" } else { ": " };
         let mut text = format!(
             "{}{colon}{}; {} of them unsure; {} unreadable",
-            counted(self.answered(), "answer"),
+            counted(self.answered, "answer"),
             Vec::from_iter(listed.chain(rest)).join(", "),
             thousands(self.unsure),
             thousands(unreadable),
         );
-        if computed < self.answered() {
-            text +=
-                &format!("; {} from the journal", thousands((self.answered() - computed) as u64));
+        if computed < self.answered {
+            text += &format!("; {} from the journal", thousands((self.answered - computed) as u64));
         }
         text
     }

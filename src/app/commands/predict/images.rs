@@ -1,4 +1,6 @@
 //! Prints, sorts and lists the answers for photos.
+//!
+//! Rule: the file of `--out` is replaced only by a complete table. Until then, each answer goes to a file beside it.
 
 use std::{
     fs::{self, File},
@@ -62,7 +64,10 @@ impl PhotoSink for Outputs<'_> {
             ));
         }
         self.answers.print_photo(&name, &prediction);
-        self.sorting.iter_mut().for_each(|sorting| sorting.place(&path, file, &prediction));
+        if let Some(sorting) = &mut self.sorting {
+            sorting.place(&path, file, &prediction);
+        }
+
         let Some(table) = &mut self.table else { return };
         let is_unfamiliar =
             self.inference.has_detector().then_some(prediction.is_out_of_distribution);
@@ -77,7 +82,9 @@ impl PhotoSink for Outputs<'_> {
         let name = shown_path(&path);
         let reason = error.to_string();
         self.answers.fail(&name, &reason);
-        self.table.iter_mut().for_each(|table| table.add_error(&name, &reason));
+        if let Some(table) = &mut self.table {
+            table.add_error(&name, &reason);
+        }
     }
 
     fn on_remark(&mut self, remark: &str) {
@@ -103,22 +110,20 @@ impl PhotoSink for Outputs<'_> {
     }
 }
 
-// FOLDED: The file of `predict --out` for photos.
-// FOLDED: Rule: the named file is replaced only by a complete table. Until then, each answer goes to a file beside it.
-
+/// The file of `predict --out` for photos.
 pub(super) struct PhotoTable {
-    /// Without `--top`, it has only the columns that scripts expect.
+    /// Without `--top`, the table has only the columns that scripts expect.
     marks_unfamiliar: bool,
     header: Vec<String>,
     /// The row of a file without an answer has one more cell, its error.
     rows: Vec<Vec<String>>,
     unfinished_path: PathBuf,
-    /// It is made for the first answer. Whether it can be written matters only after an interruption.
+    /// The file that is made for the first answer. Whether it can be written matters only after an interruption.
     unfinished: Option<io::Result<File>>,
 }
 
 impl PhotoTable {
-    pub(super) fn new(out: &Path, columns: Vec<String>, marks_unfamiliar: bool) -> Self {
+    fn new(out: &Path, columns: Vec<String>, marks_unfamiliar: bool) -> Self {
         let names = ["file".to_owned()].into_iter().chain(columns);
         let header = names.chain(marks_unfamiliar.then(|| "unfamiliar".to_owned())).collect();
         Self {
@@ -131,7 +136,7 @@ impl PhotoTable {
     }
 
     /// `is_unfamiliar` is `None` if the model cannot tell.
-    pub(super) fn add(&mut self, name: &str, answer: Vec<String>, is_unfamiliar: Option<bool>) {
+    fn add(&mut self, name: &str, answer: Vec<String>, is_unfamiliar: Option<bool>) {
         let mut cells = vec![Spreadsheet::text(name).into_owned()];
         cells.extend(answer);
         if self.marks_unfamiliar {
@@ -152,7 +157,7 @@ impl PhotoTable {
         File::options().append(true).open(&self.unfinished_path)
     }
 
-    pub(super) fn add_error(&mut self, name: &str, reason: &str) {
+    fn add_error(&mut self, name: &str, reason: &str) {
         let mut cells = vec![Spreadsheet::text(name).into_owned()];
         cells.resize(self.header.len(), String::new());
         cells.push(Spreadsheet::text(reason).into_owned());

@@ -49,6 +49,7 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
         sharing::check(&model, &args)?;
     }
     require_backbone_of_file(&model)?;
+
     let progress = Progress::new(&model, &args);
     let mut answers = Answers::new(&model, &args, progress.counter());
     if !args.text.is_empty() {
@@ -59,14 +60,20 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     }
     let mut sorting =
         args.sort.as_deref().map(|out| Sorting::begin(&model, &args, out)).transpose()?;
+
     let inference = Inference::new(Env::process(), Arc::clone(&model), args.fast)?;
-    let sharing =
-        args.is_shared().then(|| Sharing::start(&model, &args, progress.gauge())).transpose()?;
+    let sharing = if args.is_shared() {
+        Some(Sharing::start(&model, &args, progress.gauge())?)
+    } else {
+        None
+    };
     let watch = |count| progress.update(count);
     let env = Env::process().interruptible();
     let mut session = Session::new(&env, inference, pool, &watch);
     open_journal(&mut session, &args);
-    sharing.iter().for_each(|sharing| sharing.attach(&mut session));
+    if let Some(sharing) = &sharing {
+        sharing.attach(&mut session);
+    }
     progress.mention_pause();
 
     let outcome = env.check().and_then(|()| {
@@ -78,19 +85,25 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     });
     let computed = session.computed();
     progress.counter().clear();
-    sharing.into_iter().for_each(Sharing::end);
+    if let Some(sharing) = sharing {
+        sharing.end();
+    }
     // Only `Progress` cancels, when the disk is full.
     let (written, photo_table) =
         outcome.map_err(|Cancelled| CommandError::Failed(DISK_FULL.to_owned()))?;
 
     let has_sorted = sorting.map_or(Ok(false), Sorting::finish)?;
     answers.print_summary(computed);
-    let out = args.out.as_deref();
-    let written =
-        written.or_else(|| Some(photo_table.filter(|_| answers.has_photos())?.finish(out?)));
-    if let Some((written, out)) = written.zip(out) {
-        written.map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(out))))?;
-        view::remark(&format!("the answers are in {}", shown_path(out)));
+    if let Some(out) = &args.out {
+        let written = match photo_table {
+            Some(table) if answers.has_photos() => Some(table.finish(out)),
+            _ => written,
+        };
+        if let Some(written) = written {
+            written
+                .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(out))))?;
+            view::remark(&format!("the answers are in {}", shown_path(out)));
+        }
     }
     Err(CommandError::Usage(match answers.failed() {
         0 if is_table || has_sorted || answers.has_photos() => return Ok(()),
@@ -124,15 +137,17 @@ fn open_journal(session: &mut Session<'_>, args: &PredictArgs) {
 }
 
 fn check_out(out: &Path, files: &[PathBuf], takes_one: bool) -> Result<(), String> {
-    let has_ending = |ending| out.extension().is_some_and(|own| own.eq_ignore_ascii_case(ending));
-    let reason = if !["csv", "tsv", "txt"].into_iter().any(has_ending) {
-        "the answers are written as CSV; name a .csv file"
-    } else if files.iter().any(|file| output_file::is_same(file, out)) {
-        "this would replace the table that is read; name another file"
-    } else if takes_one && files.len() > 1 {
-        "it holds one table; run the command once for each"
-    } else {
-        return output_file::check(out, 0).map_err(|error| format!("{error}; name another file"));
-    };
+    let own = out.extension().unwrap_or_default();
+    let reason =
+        if !["csv", "tsv", "txt"].into_iter().any(|ending| own.eq_ignore_ascii_case(ending)) {
+            "the answers are written as CSV; name a .csv file"
+        } else if files.iter().any(|file| output_file::is_same(file, out)) {
+            "this would replace the table that is read; name another file"
+        } else if takes_one && files.len() > 1 {
+            "it holds one table; run the command once for each"
+        } else {
+            return output_file::check(out, 0)
+                .map_err(|error| format!("{error}; name another file"));
+        };
     Err(reason.to_owned())
 }

@@ -57,7 +57,7 @@ impl Progress {
             out: args.out.clone(),
             unsaved_warning: Once::new(),
             disk_checked: Mutex::default(),
-            advice: flag_for(model).filter(|_| !args.is_shared() && !args.json).into(),
+            advice: Mutex::new(if args.is_shared() || args.json { None } else { flag_for(model) }),
         }
     }
 
@@ -69,7 +69,7 @@ impl Progress {
         self.gauge.clone()
     }
 
-    /// A job goes on without its journal, unless its result could not be saved either.
+    /// A job goes on without its journal. It is cancelled if its result could not be saved either.
     fn on_unsaved(&self) {
         // The advice is to interrupt the job.
         self.advice.lock().take();

@@ -73,7 +73,7 @@ pub(super) fn answer(
     Ok(written)
 }
 
-/// One row, of which only the texts are given.
+/// Answers one row, of which only the texts are given.
 pub(super) fn answer_texts(
     model: &Model,
     texts: &[String],
@@ -105,15 +105,23 @@ fn answer_table(
     mut out: Option<&mut dyn Write>,
 ) -> Result<(), TableError> {
     let name = if let [file] = files { shown_path(file) } else { "the texts".to_owned() };
-    table.remarks().iter().for_each(|remark| answers.remark(&format!("{name}: {remark}")));
-    table.failures().iter().for_each(|error| answers.fail(&name, &error.to_string()));
+    for remark in table.remarks() {
+        answers.remark(&format!("{name}: {remark}"));
+    }
+    for error in table.failures() {
+        answers.fail(&name, &error.to_string());
+    }
+
     let columns = answers.form().columns();
     if let Some(out) = &mut out {
         out.write_all(&table.answered_header(&columns))?;
     }
+
     let mut number = 0_u64;
     session.answer_table(table, |block, RowAnswers { probabilities: found, notes }| {
-        found.rows().into_iter().for_each(|row| answers.count(row, false));
+        for row in found.rows() {
+            answers.count(row, false);
+        }
         for PredictionRecord { line, document, sample, .. } in block.records() {
             number += 1;
             let line = document.is_none().then_some(line);

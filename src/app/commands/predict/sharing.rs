@@ -60,7 +60,7 @@ pub(super) fn check(model: &Model, args: &PredictArgs) -> Result<(), CommandErro
     Err(CommandError::Usage(format!("{typed}: {reason}")))
 }
 
-/// It differs from the name of a training on the same files.
+/// The name of the job, which differs from that of a training on the same files.
 fn job_name(first: &Path) -> String {
     let path = std::path::absolute(first).unwrap_or_default();
     to_node_name(&format!("predict-{}", path.file_stem().unwrap_or_default().display()))
@@ -80,42 +80,37 @@ impl Sharing {
         args: &PredictArgs,
         gauge: Gauge,
     ) -> Result<Self, CommandError> {
+        let env = Env::process();
         let signals = Signals::listen_as_node()?;
-        let served = ServedModel::new(Env::process(), model).map_err(|error| {
+        let served = ServedModel::new(env, model).map_err(|error| {
             CommandError::Usage(format!("{error}, so it cannot be shared; leave that flag out"))
         })?;
+
         let mut network = args.network.node()?;
         network.name = args.node_name.clone().unwrap_or(network.name);
         // `status` and `stop` reach the job only through the network.
-        network.allowed.iter_mut().for_each(|allowed| allowed.insert(network.machine.id()));
+        if let Some(allowed) = &mut network.allowed {
+            allowed.insert(network.machine.id());
+        }
         network.check().map_err(NodeError::from)?;
-        let runtime = Online::start(Env::process(), &network)?;
-        let exposure = match args.share_photos {
-            true => leaving_note("model and the downscaled photos", "", &network),
-            false => leaving_note(
-                "model and the texts",
-                ", with any other columns that it reads",
-                &network,
-            ),
+        let runtime = Online::start(env, &network)?;
+
+        let exposure = if args.share_photos {
+            leaving_note("model and the downscaled photos", "", &network)
+        } else {
+            leaving_note("model and the texts", ", with any other columns that it reads", &network)
         };
         let model = served.blob();
         let owner = Arc::new(
-            invite_helpers(Env::process(), &network, exposure, args.audit, &mut to_stderr)
-                .with_model(served),
+            invite_helpers(env, &network, exposure, args.audit, &mut to_stderr).with_model(served),
         );
+
         let name = args.name.clone().unwrap_or_else(|| job_name(&args.files[0]));
-        let stamp = Catalogue::of(Env::process()).begin_prediction();
+        let stamp = Catalogue::of(env).begin_prediction();
         let job = prediction_announcement(name);
         let announcement = runtime.block_on(async {
-            Announcement::start(
-                Env::process(),
-                &network,
-                job,
-                Some(stamp),
-                Some(Arc::clone(&owner)),
-                gauge,
-            )
-            .on_withdrawal(|| signals::exit())
+            Announcement::start(env, &network, job, Some(stamp), Some(Arc::clone(&owner)), gauge)
+                .on_withdrawal(|| signals::exit())
         });
         Ok(Self { owner, model, announcement, runtime, _signals: signals })
     }

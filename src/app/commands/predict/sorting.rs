@@ -16,7 +16,7 @@ pub(super) struct Sorting {
     /// Whether photos that are there already need their answers all the same.
     answers_all: bool,
     by_folder: BTreeMap<String, u64>,
-    /// The same for the photos that an earlier command has sorted.
+    /// The number of photos in each folder that an earlier command has sorted.
     earlier: BTreeMap<String, u64>,
     /// The first failure ends the sorting, because a full disk would refuse the rest too.
     failure: Option<io::Error>,
