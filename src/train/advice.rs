@@ -20,9 +20,7 @@ use crate::{
     text::duration,
 };
 
-// FOLDED: Says why a run trains on pixels, and how to get features instead.
-
-/// `None` unless the samples are pixels that might be photos.
+/// Says why a run trains on pixels, and how to get features instead. `None` unless the samples are pixels that might be photos.
 pub(crate) fn pixel_note(config: &RunConfig, data: &Data) -> Option<String> {
     let are_digits = ["digits", "mnist"].contains(&data.kind());
     if !data.are_images()
@@ -41,14 +39,14 @@ pub(crate) fn pixel_note(config: &RunConfig, data: &Data) -> Option<String> {
             format!("add --features {}", Features::for_photos()),
         )
     } else {
-        (causes.iter().map(why).collect::<Vec<_>>().join(", and "), way(&causes))
+        (causes.iter().map(why_pixels).collect::<Vec<_>>().join(", and "), way_to_features(&causes))
     };
     Some(format!(
         "training on pixels, because {why}; to train on the features of a pretrained network, {way}"
     ))
 }
 
-fn why(cause: &PixelCause) -> String {
+fn why_pixels(cause: &PixelCause) -> String {
     match cause {
         PixelCause::Setting(flag) => format!("{flag} means pixels"),
         PixelCause::DenseLayers => "--layers begins with the number of pixels".to_owned(),
@@ -61,7 +59,7 @@ fn why(cause: &PixelCause) -> String {
     }
 }
 
-fn way(causes: &[PixelCause]) -> String {
+fn way_to_features(causes: &[PixelCause]) -> String {
     let mut flags = Vec::new();
     let mut steps = Vec::new();
     let mut needs_asking = false;
@@ -87,8 +85,6 @@ fn way(causes: &[PixelCause]) -> String {
     steps.join(", and ")
 }
 
-// FOLDED: Notes before a new run: the recipe's choices, the limit on machines and the estimated duration.
-
 /// Timing a shorter run would delay it noticeably.
 const MIN_TIMED_STEPS: u64 = 20;
 
@@ -108,17 +104,18 @@ pub(crate) fn report_recipe(
     }
     if data.backbone().is_some() && config.settings.features.is_none() && config.init.is_none() {
         let Cues { handedness, position, .. } = data.previews().cues();
-        let advice = if handedness || position {
-            "left and right, or exact position, may tell these classes apart; features show little of that, so also try --features none"
+        if handedness || position {
+            let advice = "left and right, or exact position, may tell these classes apart; features show little of that, so also try --features none";
+            sink.on_note(NoteKind::IfPoor, advice);
         } else {
-            "training on the features of a pretrained network; --features none trains on pixels"
-        };
-        sink.on_note(
-            if handedness || position { NoteKind::IfPoor } else { NoteKind::Routine },
-            advice,
-        );
+            let advice = "training on the features of a pretrained network; --features none trains on pixels";
+            sink.on_note(NoteKind::Routine, advice);
+        }
     }
-    pixel_note(config, data).into_iter().for_each(|message| note(sink, message));
+    if let Some(message) = pixel_note(config, data) {
+        note(sink, message);
+    }
+
     if !network.layers.is_convolutional() {
         if config.settings.recipe.is_none() && config.settings.wants_convolutions(data) {
             note(
@@ -128,6 +125,7 @@ pub(crate) fn report_recipe(
         }
         return;
     }
+
     let Cues { handedness, brightness, position } = data.cues();
     if network.flip && !handedness && config.settings.flip.is_none() && !data.is_drawn() {
         let advice =
@@ -146,15 +144,11 @@ pub(crate) fn report_recipe(
         ),
         (position, "exact position", network.shift == 0, "--shift 0"),
     ] {
-        let effect = match is_kept {
-            true => format!("which {flag} preserves"),
-            false => format!("but these settings discard that: try {flag}"),
-        };
-        let message = format!("{cue} may tell these classes apart, {effect}");
-        match (matters, is_kept) {
-            (true, true) => sink.on_note(NoteKind::Routine, &message),
-            (true, false) => note(sink, message),
-            (false, _) => {}
+        let finding = format!("{cue} may tell these classes apart");
+        if matters && is_kept {
+            sink.on_note(NoteKind::Routine, &format!("{finding}, which {flag} preserves"));
+        } else if matters {
+            note(sink, format!("{finding}, but these settings discard that: try {flag}"));
         }
     }
 }
@@ -174,9 +168,9 @@ fn report_crop(sink: &mut dyn EventSink, spec: &Spec, data: &Data) {
     }
 }
 
-/// Nothing is said of a resumed or fine-tuned run, which inherits its settings.
+/// Reports the recipe's choices. Nothing is said of a resumed or fine-tuned run, which inherits its settings.
 fn report_choices(sink: &mut dyn EventSink, config: &RunConfig, spec: &Spec, data: &Data) {
-    let tuned = spec.network.layers.pretrained().filter(|_| spec.form.is_fine_tuning());
+    let tuned = if spec.form.is_fine_tuning() { spec.network.layers.pretrained() } else { None };
     let given = tuned
         .map_or_else(|| config.settings.clone(), |network| config.settings.for_network(network));
     let mut chosen = given.chosen(data);
@@ -184,23 +178,26 @@ fn report_choices(sink: &mut dyn EventSink, config: &RunConfig, spec: &Spec, dat
         chosen.epochs.filter(|epochs| *epochs > spec.epochs && selection::chooses_epochs(spec));
     if tuned.is_some() {
         let all = SpecBuilder::of(spec);
-        chosen.crop = all.crop.filter(|_| config.settings.crop.is_none());
-        chosen.resolution = all.resolution.filter(|_| config.settings.resolution.is_none());
+        chosen.crop = if config.settings.crop.is_none() { all.crop } else { None };
+        chosen.resolution =
+            if config.settings.resolution.is_none() { all.resolution } else { None };
     }
     chosen.epochs = longest.map(|_| spec.epochs).or(chosen.epochs);
+
     let Ok(mut built) = given.or(chosen.clone()).build(data) else { return };
-    built.start = spec.start.clone().filter(|_| config.init.is_none());
+    built.start = if config.init.is_none() { spec.start.clone() } else { None };
     built.copy_findings(spec);
     if chosen == SpecBuilder::default() || built != *spec {
         return;
     }
+
     sink.on_note(NoteKind::Routine, &format!("the recipe chose {}", chosen.to_flags().join(" ")));
     if let Some(longest) = longest {
         let epochs = counted(spec.epochs as usize, "epoch");
-        sink.on_note(NoteKind::Routine, &format!(
-                "it stops after {epochs} of {longest}: in trials on the training rows, longer runs did worse"
-            ),
+        let message = format!(
+            "it stops after {epochs} of {longest}: in trials on the training rows, longer runs did worse"
         );
+        sink.on_note(NoteKind::Routine, &message);
     }
 }
 
@@ -221,10 +218,12 @@ pub(crate) fn machine_limit(config: &RunConfig, run: &Run) -> Option<String> {
     } else {
         &[Change::MoreShards, Change::MoreLag]
     };
-    let gain = |changed: &Run| {
-        Some(useful_machines(&changed.spec.run_plan())).filter(|machines| *machines > most)
-    };
-    let remedy = helpful_changes(run, changes, gain).next();
+    let remedy = helpful_changes(run, changes, |changed| {
+        let machines = useful_machines(&changed.spec.run_plan());
+        (machines > most).then_some(machines)
+    })
+    .next();
+
     let branches = matches!(remedy, Some((Change::MoreBranches, ..)));
     let is_short = config.settings.branches.is_none() && network.branches == 1;
     let cost = match (is_short && branches, network.layers.is_convolutional()) {
@@ -253,11 +252,13 @@ pub(crate) fn report_duration(env: &Env, sink: &mut dyn EventSink, run: &Run, th
         return;
     }
     let pool = Pool::new(threads);
-    let timed = || pool.inside(|| bench::whole_run(env, run, threads, &pool)).ok();
-    let Some(seconds) = lora_seconds(env, run, &pool).or_else(timed) else { return };
+    let seconds = lora_seconds(env, run, &pool)
+        .or_else(|| pool.inside(|| bench::whole_run(env, run, threads, &pool)).ok());
+    let Some(seconds) = seconds else { return };
     if run.data.sample_kind() == SampleKind::Photos {
         return note(sink, Note::detail(duration_note(spec, seconds)));
     }
+
     sink.on_forecast(Stage::Train, seconds);
     let mut message =
         format!("the whole run will take about {} on this machine alone", duration(seconds));

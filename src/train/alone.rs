@@ -132,6 +132,7 @@ pub(crate) fn train_and_store(
     for event in ready(&run.spec, String::new(), String::new(), Vec::new()) {
         sink.on_event(&event);
     }
+
     let (writer, stored) = disk.map(Checkpointer::open).transpose()?.unzip();
     let schedule = Schedule::new_in(env, run, threads)?;
     let mut sequential = Sequential::new(run.spec.clone(), schedule);
@@ -141,7 +142,7 @@ pub(crate) fn train_and_store(
     let rate = StepRate::start();
     let may_continue = &|| control.wait_to_continue() && !stop.load(Ordering::Relaxed);
     let mut training = Training {
-        env: env.clone(),
+        env,
         run,
         sequential,
         pool,
@@ -151,10 +152,12 @@ pub(crate) fn train_and_store(
         checkpointing,
         may_continue,
     };
+
     training.report_resumed();
     let trained = training.run();
     run.data.check()?;
     trained?;
+
     let Training { sequential, mut checkpointing, sink, chapters, .. } = training;
     checkpointing.close(sink);
     let store = checkpointing.folder();
@@ -164,11 +167,15 @@ pub(crate) fn train_and_store(
         sink.take_note(comparison.note());
     }
     let model = model.into_result(env, which)?;
+
     let hash = model.hash().to_string();
     let saved = out.as_deref().map_or(Ok(()), |path| model.save_in(env, path));
     let needs_file = store.is_none() && (out.is_some() || durability != Durability::None);
-    let file =
-        out.clone().filter(|_| saved.is_ok()).or_else(|| needs_file.then(|| model.rescue(env))?);
+    let file = match &out {
+        Some(path) if saved.is_ok() => Some(path.clone()),
+        _ if needs_file => model.rescue(env),
+        _ => None,
+    };
     if let Some(file) = &file {
         sink.on_event(&Event::Saved { file: file.display().to_string(), model: hash.clone() });
     }
@@ -201,7 +208,7 @@ struct Checkpointing {
 }
 
 impl Checkpointing {
-    /// The store, for the user.
+    /// The store's folder, as the user is told.
     fn folder(&self) -> Option<String> {
         self.writer.as_ref().map(|writer| writer.folder().to_owned())
     }
@@ -234,7 +241,7 @@ impl Checkpointing {
 
 /// A run in progress.
 struct Training<'a> {
-    env: Env,
+    env: &'a Env,
     run: &'a Run,
     sequential: Sequential,
     pool: Pool,
@@ -264,7 +271,9 @@ impl Training<'_> {
             if self.sequential.step() == Some(plan.steps) {
                 self.report_progress(&done);
             }
-            plan.epochs_ending(plan.chapter_end(from)).for_each(|epoch| self.score(epoch));
+            for epoch in plan.epochs_ending(plan.chapter_end(from)) {
+                self.score(epoch);
+            }
         }
         Ok(())
     }
@@ -288,9 +297,11 @@ impl Training<'_> {
             return;
         }
         let Ok((score, by_class)) =
-            score(&self.env, &mut self.sequential.network(), spec, data, epoch, &self.pool);
+            score(self.env, &mut self.sequential.network(), spec, data, epoch, &self.pool);
         if data.check().is_ok() {
-            by_class.iter().for_each(|event| self.sink.on_event(event));
+            for event in &by_class {
+                self.sink.on_event(event);
+            }
             self.sink.on_event(&eval_event(spec, &score));
         }
     }
@@ -312,7 +323,11 @@ impl Training<'_> {
         let Run { spec, .. } = self.run;
         let step = self.checkpointing.step;
         let steps = spec.network.steps;
-        let Some(folder) = self.checkpointing.folder().filter(|_| step > 0) else { return };
+        if step == 0 {
+            return;
+        }
+        let Some(folder) = self.checkpointing.folder() else { return };
+
         let shards = vec![step; spec.network.shards().len()];
         let checkpoints = shards.len();
         self.sink.on_event(&Event::Restored { shards, checkpoints });
@@ -326,7 +341,7 @@ impl Training<'_> {
         }
     }
 
-    /// Reports how far it came.
+    /// Reports how far a stopped run came.
     fn interrupted(&mut self, shards: Vec<u64>) -> TrainError {
         self.checkpointing.close(self.sink);
         self.sink.on_event(&Event::Stopped(Stopped {

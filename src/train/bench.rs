@@ -105,7 +105,7 @@ impl StepCost {
     }
 }
 
-/// ThreadTimes steps of a spec on its own data, in `rounds` rounds.
+/// Times steps of a spec on its own data, in `rounds` rounds.
 ///
 /// # Errors
 /// If the data set is smaller than a mini-batch.

@@ -284,7 +284,7 @@ impl Schedule {
     }
 }
 
-/// As many samples as `order` has, with the classes in turn. A small class starts again when its samples run out.
+/// Returns as many samples as `order` has, with the classes in turn. A small class starts again when its samples run out.
 fn balanced(order: &[u32], labels: &[Label]) -> Vec<u32> {
     let mut classes = BTreeMap::<Label, Vec<u32>>::new();
     for &sample in order {

@@ -543,7 +543,9 @@ mod tests {
             let whole = finish(run(settings.clone()));
             for chapters in 1..=6 {
                 let mut stopped = run(settings.clone());
-                (0..chapters).for_each(|chapter| drop(stopped.chapter(chapter, &Inline).unwrap()));
+                for chapter in 0..chapters {
+                    stopped.chapter(chapter, &Inline).unwrap();
+                }
                 let kept = stopped.checkpoints();
                 let mut next = run(settings.clone());
                 assert_eq!(next.resume(&kept), stopped.plan.chapter_start(chapters));
@@ -559,7 +561,9 @@ mod tests {
         let exact = || adaptive().delta(Delta::F32);
         let whole = finish(run(exact()));
         let mut stopped = run(exact());
-        (0..3).for_each(|chapter| drop(stopped.chapter(chapter, &Inline).unwrap()));
+        for chapter in 0..3 {
+            stopped.chapter(chapter, &Inline).unwrap();
+        }
         // Two steps of the next chapter.
         let losses = stopped.chapter_while(3, &Inline, &mut |done| done[0] < 17).unwrap();
         assert_eq!((losses, stopped.step()), (None, Some(17)));
