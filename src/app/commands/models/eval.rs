@@ -108,10 +108,10 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     } else {
         report(&model, &data, &judged, unknown, args.json);
     }
-    if !args.json {
-        if let Some(text) = columns::importance(env, &model, &data, &pool) {
-            line(&text);
-        }
+    if !args.json
+        && let Some(text) = columns::importance(env, &model, &data, &pool)
+    {
+        line(&text);
     }
     save_files(&args, &request, &model, &data, &judged)
 }
