@@ -29,7 +29,7 @@ use super::trained_network::Model;
 use crate::{
     backbone::FeaturesError,
     data::{Column, DataError, ImageFlaw, Images, MAX_FILE, listed_names},
-    env::Env,
+    env::{Cancelled, Env},
     ff::{Estimate, Fidelity, Inline},
     text::shown_path,
 };
@@ -51,9 +51,9 @@ pub struct PredictedLabel {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Prediction {
-    /// Its number, from 0.
+    /// The number of the class, from 0.
     pub label: usize,
-    /// Its name, or its number where classes have no names. Labels and numbers have their whole answer here, in words.
+    /// The name of the class, or its number where classes have no names. Labels and numbers have their whole answer here, in words.
     pub class: String,
     /// The probabilities of all classes or labels. A number has its [output](crate::ff::Target) here.
     pub probabilities: Vec<f32>,
@@ -109,11 +109,17 @@ pub enum PredictError {
     /// A folder, an archive or a table cannot be read.
     #[error(transparent)]
     Data(#[from] DataError),
-    /// Only a model of classes can do this.
+    /// Only a model of classes can explain its answer.
     #[error(
         "this model predicts labels or a number, and only one of classes can explain its answer"
     )]
     NeedsClasses,
+}
+
+impl From<Cancelled> for PredictError {
+    fn from(cancelled: Cancelled) -> Self {
+        Self::Features(cancelled.into())
+    }
 }
 
 impl Model {
@@ -192,9 +198,11 @@ impl Model {
         let target = self.spec.target();
         let present =
             target.as_labels().map(|labels| answer_form::present(labels, (&probabilities).into()));
-        let named =
-            |label: usize| PredictedLabel { name: name(label), probability: probabilities[label] };
-        let labels = Vec::from_iter(present.into_iter().flatten().map(named));
+        let labels =
+            Vec::from_iter(present.into_iter().flatten().map(|label| PredictedLabel {
+                name: name(label),
+                probability: probabilities[label],
+            }));
         let number = target.as_number().map(|scale| scale.estimate(probabilities[0]));
         let class = match number {
             Some(estimate) => answer_form::estimate_in_words(estimate),
@@ -206,7 +214,7 @@ impl Model {
     }
 }
 
-/// It reads one byte over the limit, so that an oversized file is detected.
+/// Reads one byte over the limit, so that an oversized file is detected.
 fn read_bounded(file: impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     file.take(MAX_FILE + 1).read_to_end(&mut bytes).map(|_| bytes)

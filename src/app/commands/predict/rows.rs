@@ -12,7 +12,7 @@ use crate::{
     app::{cli::PredictArgs, commands::shared::error::CommandError, view},
     backbone::FeaturesError,
     data::{Column, DataError, Hints, PredictionInput, PredictionRecord, listed_names},
-    env::Env,
+    env::{Cancelled, Env},
     model::{Model, RowAnswers, bulk::Session},
     text::shown_path,
 };
@@ -25,6 +25,8 @@ enum TableError {
     Write(#[from] io::Error),
     #[error(transparent)]
     Encode(#[from] FeaturesError),
+    #[error(transparent)]
+    Cancelled(#[from] Cancelled),
 }
 
 /// Returns how writing `--out` went, if there was anything to write.
@@ -32,7 +34,7 @@ pub(super) fn answer(
     session: &Session<'_>,
     args: &PredictArgs,
     answers: &mut Answers,
-) -> Option<io::Result<()>> {
+) -> Result<Option<io::Result<()>>, Cancelled> {
     let model = session.inference().model();
     let hints = Hints { date_order: args.date_order, ..model.spec.hints() };
     let mut written = None;
@@ -58,6 +60,7 @@ pub(super) fn answer(
         };
         match outcome {
             Ok(()) => written = Some(Ok(())),
+            Err(TableError::Cancelled(cancelled)) => return Err(cancelled),
             Err(TableError::Write(error)) => written = Some(Err(error)),
             Err(TableError::Read(error @ DataError::Absent { .. }))
                 if model.spec.form.has_texts() =>
@@ -67,10 +70,10 @@ pub(super) fn answer(
             Err(error) => answers.fail(&shown_path(file), &error.to_string()),
         }
     }
-    written
+    Ok(written)
 }
 
-/// One row, of which only the texts are given.
+/// Answers one row, of which only the texts are given.
 pub(super) fn answer_texts(
     model: &Model,
     texts: &[String],
@@ -102,15 +105,23 @@ fn answer_table(
     mut out: Option<&mut dyn Write>,
 ) -> Result<(), TableError> {
     let name = if let [file] = files { shown_path(file) } else { "the texts".to_owned() };
-    table.remarks().iter().for_each(|remark| answers.remark(&format!("{name}: {remark}")));
-    table.failures().iter().for_each(|error| answers.fail(&name, &error.to_string()));
+    for remark in table.remarks() {
+        answers.remark(&format!("{name}: {remark}"));
+    }
+    for error in table.failures() {
+        answers.fail(&name, &error.to_string());
+    }
+
     let columns = answers.form().columns();
     if let Some(out) = &mut out {
         out.write_all(&table.answered_header(&columns))?;
     }
+
     let mut number = 0_u64;
     session.answer_table(table, |block, RowAnswers { probabilities: found, notes }| {
-        found.rows().into_iter().for_each(|row| answers.count(row, false));
+        for row in found.rows() {
+            answers.count(row, false);
+        }
         for PredictionRecord { line, document, sample, .. } in block.records() {
             number += 1;
             let line = document.is_none().then_some(line);

@@ -25,18 +25,21 @@ use super::{
 use crate::{
     backbone::{FeaturesError, HelperCache, SharedWork, Team, TextEncoder},
     cache::answers::AnswerJournal,
-    data::{DataError, FileHash, ParallelPass, PredictionBlock, PredictionInput, decoding_threads},
-    env::Env,
+    data::{
+        DataError, FileHash, ImageFlaw, ParallelPass, PredictionBlock, PredictionInput,
+        decoding_threads,
+    },
+    env::{Cancelled, Env},
     ff::Workers as _,
     model::prediction::{PredictError, texts::RowAnswers},
     system::pool::Pool,
 };
 
-/// A lie voids answers, which another round computes again. After so many, this machine does the rest.
+/// A lie voids answers, which another round computes again. After this many rounds, this machine does the rest.
 const MAX_ROUNDS: usize = 4;
 
-pub(super) struct Sample {
-    pub(super) key: FileHash,
+struct Sample {
+    key: FileHash,
     state: State,
 }
 
@@ -46,8 +49,8 @@ enum State {
 }
 
 impl Sample {
-    /// `None` if it has its answer.
-    pub(super) fn input(&self) -> Option<&[u8]> {
+    /// The input for the model, or `None` if the sample has its answer.
+    fn input(&self) -> Option<&[u8]> {
         match &self.state {
             State::Input(input) => Some(input),
             State::Answered(_) => None,
@@ -66,15 +69,15 @@ pub(crate) struct Count {
     pub(crate) is_unsaved: bool,
 }
 
-/// Takes each sample of a pass, or `None` for an unreadable one.
-pub(super) type Offer<'a> = dyn FnMut(Option<&Sample>) + 'a;
+/// Takes each sample of a pass, or `None` for an unreadable one. An error ends the pass.
+type Offer<'a> = dyn FnMut(Option<&Sample>) -> Result<(), Cancelled> + 'a;
 
 pub(crate) struct Session<'a> {
-    pub(super) env: Env,
+    env: Env,
     inference: Arc<Inference>,
     pool: Arc<Pool>,
     journal: Option<AnswerJournal>,
-    /// With the model's file, which its helpers fetch.
+    /// The team, and the model's file that its helpers fetch.
     team: Option<(&'a Team, BlobRef)>,
     watch: &'a (dyn Fn(Count) + Sync),
     computed: AtomicUsize,
@@ -109,8 +112,8 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Rows of numbers get none, because they are answered as fast as they could be looked up. After an error it has one
-    /// that ends with the process.
+    /// Rows of numbers get no journal, because they are answered as fast as they could be looked up. After an error, the
+    /// session has a journal that ends with the process.
     pub(crate) fn open_journal(&mut self, audit_percent: u64) -> io::Result<()> {
         let model = self.inference.model();
         if model.spec.form.table.is_empty() || model.spec.form.has_texts() {
@@ -142,33 +145,25 @@ impl<'a> Session<'a> {
         self.computed.load(Relaxed)
     }
 
-    pub(super) fn pool(&self) -> &Pool {
-        &self.pool
-    }
-
-    pub(super) fn batch(&self) -> usize {
+    fn batch(&self) -> usize {
         self.inference.batch(&self.pool)
     }
 
-    pub(super) fn count_computed(&self, answers: usize) {
-        self.computed.fetch_add(answers, Relaxed);
-    }
-
-    /// This is also where the job pauses or is cancelled.
-    pub(super) fn report(&self, done: usize, of: usize) {
+    /// Reports the progress. It is the only place where a session pauses or is cancelled.
+    fn report(&self, done: usize, of: usize) -> Result<(), Cancelled> {
         let is_unsaved = self.journal.as_ref().is_some_and(|journal| !journal.is_durable());
         (self.watch)(Count { done, of, computed: self.computed(), is_unsaved });
-        _ = self.env.check();
+        self.env.check()
     }
 
     /// A helper's answer may have escaped the audits, so an impossible one counts as missing.
-    pub(super) fn look_up(&self, key: &FileHash) -> Option<Answer> {
+    fn look_up(&self, key: &FileHash) -> Option<Answer> {
         Answer::from_bytes(self.inference.model(), &self.journal.as_ref()?.get(key)?)
-            .filter(|answer| answer.is_possible(self.inference().model()))
+            .filter(|answer| answer.is_possible(self.inference.model()))
     }
 
     /// The sample with this `content`. Its `input` is only made if the journal has no answer.
-    pub(super) fn sample<E>(
+    fn sample<E>(
         &self,
         content: &[u8],
         input: impl FnOnce() -> Result<Vec<u8>, E>,
@@ -182,27 +177,35 @@ impl<'a> Session<'a> {
     }
 
     /// Computes and journals the missing answers of a batch.
-    pub(super) fn answer(&self, samples: Vec<Sample>) -> Vec<Answer> {
+    fn answer(&self, samples: Vec<Sample>) -> Vec<Answer> {
         let model = self.inference.model();
         let inputs = Vec::from_iter(samples.iter().filter_map(Sample::input));
-        self.count_computed(inputs.len());
+        self.computed.fetch_add(inputs.len(), Relaxed);
         let computed = self.inference.answer(&self.env, &self.pool, &inputs);
         let mut rows = computed.chunks(Answer::encoded_len(model));
-        let answer = |Sample { key, state }| {
+
+        let answers = samples.into_iter().map(|Sample { key, state }| {
             if let State::Answered(answer) = state {
                 return answer;
             }
             let row = rows.next().unwrap_or_default();
-            self.journal.iter().for_each(|journal| journal.add_own(&key, row));
+            if let Some(journal) = &self.journal {
+                journal.add_own(&key, row);
+            }
             Answer::from_bytes(model, row).expect("each input has got a well-formed answer")
-        };
-        samples.into_iter().map(answer).collect()
+        });
+        answers.collect()
     }
 
     /// Fills the journal with the `count` samples of a `pass`, if there is a team. Returns the result of the last pass.
-    pub(super) fn share<T>(&self, count: usize, pass: impl Fn(&mut Offer<'_>) -> T) -> Option<T> {
-        let (team, model) = self.team?;
-        let journal = self.journal.as_ref()?;
+    fn share<T>(
+        &self,
+        count: usize,
+        pass: impl Fn(&mut Offer<'_>) -> T,
+    ) -> Result<Option<T>, Cancelled> {
+        let (Some((team, model)), Some(journal)) = (self.team, &self.journal) else {
+            return Ok(None);
+        };
         let round = self.inference.round(model);
         let mut result = None;
         for _ in 0..MAX_ROUNDS {
@@ -218,35 +221,204 @@ impl<'a> Session<'a> {
             );
             let computed_before = self.computed();
             let record = |work: &mut SharedWork<'_>, offered: usize| {
-                work.take_own().iter().for_each(|(key, row)| journal.add_own(key, row));
+                for (key, row) in work.take_own() {
+                    journal.add_own(&key, &row);
+                }
                 self.computed.store(computed_before + work.done(), Relaxed);
-                self.report(offered - work.open(), count);
+                self.report(offered - work.open(), count)
             };
+
             let mut offered = 0;
+            let mut reported = Ok(());
             result = Some(pass(&mut |sample| {
                 offered += 1;
                 if let Some(Sample { key, state: State::Input(input) }) = sample {
                     work.add(*key, input);
                 }
-                record(&mut work, offered);
+                reported = record(&mut work, offered);
+                reported
             }));
+            // After any other error of the pass, the open pieces are still finished.
+            reported?;
+
             while work.drain_piece() {
-                record(&mut work, offered);
+                record(&mut work, offered)?;
             }
-            record(&mut work, offered);
+            record(&mut work, offered)?;
             // The journal has the helpers' rows already.
             drop(work.finish());
             if !work.has_expelled() {
                 break;
             }
         }
-        result
+        Ok(result)
+    }
+
+    pub(crate) fn answer_photos(
+        &self,
+        sources: &PhotoSources,
+        sink: &mut dyn PhotoSink,
+    ) -> Result<(), Cancelled> {
+        let outline =
+            self.share(sources.count(), |offer| self.offer_photos(sources, sink, offer))?;
+
+        let mut queue = Queue {
+            session: self,
+            sink,
+            count: sources.count(),
+            done: 0,
+            waiting: Waiting::default(),
+        };
+        let mut replayed = 0;
+        if let Some(outline) = outline.transpose()?
+            && !queue.sink.needs_files()
+        {
+            let entries = outline.len();
+            replayed = queue.replay(outline);
+            if replayed == entries {
+                return Ok(());
+            }
+        }
+
+        let mut seen = 0;
+        self.scan(sources, &mut |entry| {
+            seen += 1;
+            if seen > replayed {
+                queue.push(entry)?;
+            }
+            Ok(!queue.sink.is_closed())
+        })?;
+        queue.flush()
+    }
+
+    /// Returns the photos' keys, so that a large archive need not be read twice.
+    fn offer_photos(
+        &self,
+        sources: &PhotoSources,
+        sink: &dyn PhotoSink,
+        offer: &mut Offer<'_>,
+    ) -> Result<Vec<Entry<FileHash>>, Cancelled> {
+        let mut outline = Vec::new();
+        self.scan(sources, &mut |entry| {
+            match &entry {
+                Entry::Photo(path, photo) if !sink.skips(path, &photo.file) => {
+                    offer(Some(&photo.sample))?
+                }
+                Entry::Photo(..) | Entry::Failure(..) => offer(None)?,
+                Entry::End(_) => {}
+            }
+            outline.extend(entry.convert(|path, photo| Some(Entry::Photo(path, photo.sample.key))));
+            Ok(true)
+        })?;
+        Ok(outline)
+    }
+
+    /// Gives `each` the photos in order, while other threads hash and decode the next ones. `each` returns whether to continue.
+    fn scan(
+        &self,
+        sources: &PhotoSources,
+        each: &mut dyn FnMut(Entry<Scanned>) -> Result<bool, Cancelled>,
+    ) -> Result<(), Cancelled> {
+        let images = self.inference.images();
+        let work = |entry: &Entry<Vec<u8>>| {
+            entry.photo().map(|file| self.sample(file, || images.input(file)))
+        };
+        let mut outcome = Ok(true);
+        let mut pass_on = |done: Vec<_>| {
+            outcome.is_ok()
+                && done.into_iter().filter_map(Scanned::entry).all(|entry| {
+                    outcome = each(entry);
+                    outcome == Ok(true)
+                })
+        };
+
+        thread::scope(|scope| {
+            let mut pass = ParallelPass::new(scope, decoding_threads(self.pool.count()), &work);
+            let is_complete = sources.read(&mut |entry| {
+                let is_end = entry.is_end();
+                let bytes = entry.photo().map_or(0, Vec::len);
+                // The next path may be a pipe, which can keep the answers waiting.
+                pass_on(pass.push(entry, bytes)) && (!is_end || pass_on(pass.drain()))
+            });
+            if is_complete {
+                pass_on(pass.drain());
+            }
+        });
+        outcome.map(drop)
+    }
+
+    /// Answers the rows of a table, a block at a time. The journal knows a row with free text by its inputs.
+    pub(crate) fn answer_table<E: From<DataError> + From<FeaturesError> + From<Cancelled>>(
+        &self,
+        table: &PredictionInput<'_>,
+        mut each: impl FnMut(&PredictionBlock<'_>, RowAnswers) -> Result<(), E>,
+    ) -> Result<(), E> {
+        if let Some(encoder) = self.inference.encoder() {
+            self.share(table.count(), |offer| {
+                table.each_block(|block| {
+                    for sample in self.text_samples(encoder, block, &mut [])? {
+                        offer(Some(&sample))?;
+                    }
+                    Ok::<_, E>(())
+                })
+            })?
+            .transpose()?;
+        }
+
+        let mut done = 0;
+        let mut advance = |rows| {
+            done += rows;
+            self.report(done, table.count())
+        };
+        table.each_block(|block| each(block, self.answer_block::<E>(block, &mut advance)?))
+    }
+
+    fn text_samples(
+        &self,
+        encoder: &TextEncoder,
+        block: &PredictionBlock<'_>,
+        notes: &mut [Option<String>],
+    ) -> Result<Vec<Sample>, FeaturesError> {
+        let model = self.inference.model();
+        let inputs =
+            model.text_inputs(encoder, block.samples(), block.texts(), notes, &self.pool)?;
+        Ok(self.pool.map(&inputs, |input| {
+            let Ok(sample) = self.sample(input, || Ok::<_, Infallible>(input.clone()));
+            sample
+        }))
+    }
+
+    fn answer_block<E: From<FeaturesError> + From<Cancelled>>(
+        &self,
+        block: &PredictionBlock<'_>,
+        advance: &mut dyn FnMut(usize) -> Result<(), Cancelled>,
+    ) -> Result<RowAnswers, E> {
+        let model = self.inference.model();
+        let count = block.samples().count();
+        let Some(encoder) = self.inference.encoder() else {
+            self.computed.fetch_add(count, Relaxed);
+            let answers = model.answer_block(&self.env, block, &self.pool)?;
+            advance(count)?;
+            return Ok(answers);
+        };
+
+        let mut notes = block.notes().to_vec();
+        let mut samples = self.text_samples(encoder, block, &mut notes)?.into_iter();
+        let mut probabilities = Array2::zeros((count, model.spec.network.classes));
+        for first in (0..count).step_by(self.batch()) {
+            let answers = self.answer(samples.by_ref().take(self.batch()).collect());
+            for (row, answer) in (first..).zip(&answers) {
+                probabilities
+                    .row_mut(row)
+                    .assign(&ArrayView1::from(&answer.prediction.probabilities));
+            }
+            advance(answers.len())?;
+        }
+        Ok(RowAnswers { probabilities, notes })
     }
 }
 
-// FOLDED: Answers photos in their order, while other threads hash and decode the next ones.
-
-/// What may wait for a batch to fill up.
+/// The most photos, and bytes of them, that wait for a batch to fill up.
 const MAX_QUEUED: usize = 1024;
 const MAX_QUEUED_BYTES: usize = 256 << 20;
 
@@ -258,7 +430,7 @@ pub(crate) trait PhotoSink {
 
     fn on_remark(&mut self, _remark: &str) {}
 
-    /// If not, the `file` of an answer is empty.
+    /// Whether the sink needs each photo's bytes. Otherwise the `file` of an answer is empty.
     fn needs_files(&self) -> bool {
         false
     }
@@ -280,79 +452,14 @@ struct Scanned {
     sample: Sample,
 }
 
-impl Session<'_> {
-    pub(crate) fn answer_photos(&self, sources: &PhotoSources, sink: &mut dyn PhotoSink) {
-        let outline = self.share(sources.count(), |offer| self.offer_photos(sources, sink, offer));
-        let outline = outline.filter(|_| !sink.needs_files());
-        let mut queue = Queue {
-            session: self,
-            sink,
-            count: sources.count(),
-            done: 0,
-            waiting: Waiting::default(),
-        };
-        let mut replayed = 0;
-        if let Some(outline) = outline {
-            let entries = outline.len();
-            replayed = queue.replay(outline);
-            if replayed == entries {
-                return;
-            }
-        }
-        let mut seen = 0;
-        self.scan(sources, &mut |entry| {
-            seen += 1;
-            if seen > replayed {
-                queue.push(entry);
-            }
-            !queue.sink.is_closed()
-        });
-        queue.flush();
-    }
-
-    /// Returns the photos' keys, so that a large archive need not be read twice.
-    fn offer_photos(
-        &self,
-        sources: &PhotoSources,
-        sink: &dyn PhotoSink,
-        offer: &mut Offer<'_>,
-    ) -> Vec<Entry<FileHash>> {
-        let mut outline = Vec::new();
-        self.scan(sources, &mut |entry| {
-            let is_skipped =
-                matches!(&entry, Entry::Photo(path, photo) if sink.skips(path, &photo.file));
-            if !entry.is_end() {
-                offer(entry.photo().filter(|_| !is_skipped).map(|photo| &photo.sample));
-            }
-            outline.extend(entry.convert(|path, photo| Some(Entry::Photo(path, photo.sample.key))));
-            true
-        });
-        outline
-    }
-
-    fn scan(&self, sources: &PhotoSources, each: &mut dyn FnMut(Entry<Scanned>) -> bool) {
-        let images = self.inference().images();
-        let work = |entry: &Entry<Vec<u8>>| {
-            entry.photo().map(|file| self.sample(file, || images.input(file)))
-        };
-        let scanned = |(entry, sample): (Entry<_>, Option<Result<_, _>>)| {
-            entry.convert(|path, file| {
-                Some(Entry::new(path, sample?.map(|sample| Scanned { file, sample })))
-            })
-        };
-        let mut pass_on = |done: Vec<_>| done.into_iter().filter_map(scanned).all(&mut *each);
-        thread::scope(|scope| {
-            let mut pass = ParallelPass::new(scope, decoding_threads(self.pool().count()), &work);
-            let is_complete = sources.read(&mut |entry| {
-                let is_end = entry.is_end();
-                let bytes = entry.photo().map_or(0, Vec::len);
-                // The next path may be a pipe, which can keep the answers waiting.
-                pass_on(pass.push(entry, bytes)) && (!is_end || pass_on(pass.drain()))
-            });
-            if is_complete {
-                pass_on(pass.drain());
-            }
-        });
+impl Scanned {
+    /// Joins a photo's file and its sample. A flawed photo becomes a failure.
+    fn entry(
+        (entry, sample): (Entry<Vec<u8>>, Option<Result<Sample, ImageFlaw>>),
+    ) -> Option<Entry<Self>> {
+        entry.convert(|path, file| {
+            Some(Entry::new(path, sample?.map(|sample| Self { file, sample })))
+        })
     }
 }
 
@@ -360,7 +467,7 @@ impl Session<'_> {
 #[derive(Default)]
 struct Waiting {
     entries: Vec<Entry<Vec<u8>>>,
-    /// One for each photo among them.
+    /// A sample for each photo in `entries`.
     samples: Vec<Sample>,
     unanswered: usize,
     bytes: usize,
@@ -377,17 +484,19 @@ struct Queue<'a> {
 impl Queue<'_> {
     /// Passes on the entries up to the first that the journal lacks, and returns their number.
     fn replay(&mut self, outline: Vec<Entry<FileHash>>) -> usize {
-        let session = self.session;
-        let answered = |path, key| Some(Entry::Photo(path, (Vec::new(), session.look_up(&key)?)));
         let mut replayed = 0;
-        for entry in outline.into_iter().map_while(|entry| entry.convert(answered)) {
+        for entry in outline {
+            let answered = entry.convert(|path, key| {
+                Some(Entry::Photo(path, (Vec::new(), self.session.look_up(&key)?)))
+            });
+            let Some(entry) = answered else { break };
             self.pass_on(entry);
             replayed += 1;
         }
         replayed
     }
 
-    fn push(&mut self, entry: Entry<Scanned>) {
+    fn push(&mut self, entry: Entry<Scanned>) -> Result<(), Cancelled> {
         let is_end = entry.is_end();
         let waiting = &mut self.waiting;
         let entry = entry.convert(|path, Scanned { file, sample }| {
@@ -407,18 +516,22 @@ impl Queue<'_> {
             && waiting.entries.len() < MAX_QUEUED
             && waiting.bytes < MAX_QUEUED_BYTES;
         if is_end || !is_filling {
-            self.flush();
+            self.flush()?;
         }
+        Ok(())
     }
 
-    fn flush(&mut self) {
+    fn flush(&mut self) -> Result<(), Cancelled> {
         let Waiting { entries, samples, .. } = take(&mut self.waiting);
         let mut answers = self.session.answer(samples).into_iter();
-        let mut answered = |path, file| Some(Entry::Photo(path, (file, answers.next()?)));
-        for entry in entries.into_iter().filter_map(|entry| entry.convert(&mut answered)) {
-            self.pass_on(entry);
+        for entry in entries {
+            if let Some(entry) =
+                entry.convert(|path, file| Some(Entry::Photo(path, (file, answers.next()?))))
+            {
+                self.pass_on(entry);
+            }
         }
-        self.session.report(self.done, self.count);
+        self.session.report(self.done, self.count)
     }
 
     fn pass_on(&mut self, entry: Entry<(Vec<u8>, Answer)>) {
@@ -426,75 +539,8 @@ impl Queue<'_> {
         match entry {
             Entry::Photo(path, (file, answer)) => self.sink.on_answer(path, &file, answer),
             Entry::Failure(path, error) => self.sink.on_failure(path, error),
-            Entry::End(remark) => remark.iter().for_each(|remark| self.sink.on_remark(remark)),
+            Entry::End(Some(remark)) => self.sink.on_remark(&remark),
+            Entry::End(None) => {}
         }
-    }
-}
-
-// FOLDED: Answers the rows of a table, a block at a time. The journal knows a row with free text by its inputs.
-
-impl Session<'_> {
-    pub(crate) fn answer_table<E: From<DataError> + From<FeaturesError>>(
-        &self,
-        table: &PredictionInput<'_>,
-        mut each: impl FnMut(&PredictionBlock<'_>, RowAnswers) -> Result<(), E>,
-    ) -> Result<(), E> {
-        if let Some(encoder) = self.inference().encoder() {
-            let offer_all = |offer: &mut Offer<'_>| {
-                table.each_block(|block| {
-                    let samples = self.text_samples(encoder, block, &mut [])?;
-                    samples.iter().for_each(|sample| offer(Some(sample)));
-                    Ok::<_, E>(())
-                })
-            };
-            self.share(table.count(), offer_all).transpose()?;
-        }
-        let mut done = 0;
-        let mut advance = |rows| {
-            done += rows;
-            self.report(done, table.count());
-        };
-        table.each_block(|block| each(block, self.answer_block(block, &mut advance)?))
-    }
-
-    fn text_samples(
-        &self,
-        encoder: &TextEncoder,
-        block: &PredictionBlock<'_>,
-        notes: &mut [Option<String>],
-    ) -> Result<Vec<Sample>, FeaturesError> {
-        let model = self.inference().model();
-        let inputs =
-            model.text_inputs(encoder, block.samples(), block.texts(), notes, self.pool())?;
-        Ok(self.pool().map(&inputs, |input| {
-            let Ok(sample) = self.sample(input, || Ok::<_, Infallible>(input.clone()));
-            sample
-        }))
-    }
-
-    fn answer_block(
-        &self,
-        block: &PredictionBlock<'_>,
-        advance: &mut dyn FnMut(usize),
-    ) -> Result<RowAnswers, FeaturesError> {
-        let model = self.inference().model();
-        let count = block.samples().count();
-        let Some(encoder) = self.inference().encoder() else {
-            self.count_computed(count);
-            return model.answer_block(&self.env, block, self.pool()).inspect(|_| advance(count));
-        };
-        let mut notes = block.notes().to_vec();
-        let mut samples = self.text_samples(encoder, block, &mut notes)?.into_iter();
-        let mut probabilities = Array2::zeros((count, model.spec.network.classes));
-        for first in (0..count).step_by(self.batch()) {
-            let answers = self.answer(samples.by_ref().take(self.batch()).collect());
-            for (row, answer) in (first..).zip(&answers) {
-                probabilities
-                    .row_mut(row)
-                    .assign(&ArrayView1::from(&answer.prediction.probabilities));
-            }
-            advance(answers.len());
-        }
-        Ok(RowAnswers { probabilities, notes })
     }
 }

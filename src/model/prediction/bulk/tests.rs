@@ -12,7 +12,7 @@ use super::*;
 use crate::{
     backbone::Team,
     data::{Data, png_file},
-    env::Env,
+    env::{Cancelled, Env},
     ff::{Key, Purpose},
     model::{Model, PredictError},
     spec::Spec,
@@ -55,8 +55,9 @@ struct Archive {
 impl Archive {
     fn new() -> Self {
         let photos = tempfile::tempdir().unwrap();
-        (0..PHOTOS as u64)
-            .for_each(|at| write_photo(&photos.path().join(format!("{at:03}.png")), at));
+        for at in 0..PHOTOS as u64 {
+            write_photo(&photos.path().join(format!("{at:03}.png")), at);
+        }
         Self { photos, cache: tempfile::tempdir().unwrap(), model: model(1) }
     }
 
@@ -72,11 +73,16 @@ impl Archive {
         let file = BlobRef { hash: Hash([0; 32]), size: 0 };
         let round = of_helper.round(file);
         let team = Team::new(PieceLeases::new(audit_percent, 1));
-        helpers.iter().for_each(|helper| team.admit(*helper));
+        for helper in helpers {
+            team.admit(*helper);
+        }
         // Helpers deliver only once all have a piece, or the first would get them all.
         let help = |count: Count| {
             let leases = team.leases();
-            for (helper, piece) in leases.iter().filter(|_| leases.len() >= helpers.len()) {
+            if leases.len() < helpers.len() {
+                return;
+            }
+            for (helper, piece) in &leases {
                 let piece_inputs = team.inputs(&piece.hash).unwrap();
                 let mut inputs = round.format.split(&piece_inputs);
                 if *helper == LIAR && count.done >= lies_from {
@@ -97,7 +103,9 @@ impl Archive {
             session.set_team(&team, file);
         }
         let mut answers = Vec::new();
-        session.answer_photos(&PhotoSources::list(&[self.photos.path().to_owned()]), &mut answers);
+        session
+            .answer_photos(&PhotoSources::list(&[self.photos.path().to_owned()]), &mut answers)
+            .unwrap();
         (answers, session.computed())
     }
 
@@ -138,6 +146,36 @@ fn only_a_changed_photo_or_another_model_is_computed_again() {
 }
 
 #[test]
+fn a_cancellation_ends_the_session_and_keeps_its_answers() {
+    let mut archive = Archive::new();
+    for has_team in [false, true] {
+        archive.remove_journal();
+        let control = JobControl::new();
+        let env = Env::for_job(None, Some(archive.cache.path()), &control).interruptible();
+        let watch = |count: Count| {
+            assert!(!control.is_cancelled(), "a report follows the cancellation");
+            if count.computed > 0 {
+                control.cancel();
+            }
+        };
+        let team = Team::new(PieceLeases::new(5, 1));
+        let inference = Inference::new(&env, Arc::clone(&archive.model), false).unwrap();
+        let mut session = Session::new(&env, inference, Pool::new(1), &watch);
+        session.open_journal(5).unwrap();
+        if has_team {
+            session.set_team(&team, BlobRef { hash: Hash([0; 32]), size: 0 });
+        }
+
+        let sources = PhotoSources::list(&[archive.photos.path().to_owned()]);
+        assert_eq!(session.answer_photos(&sources, &mut Vec::new()), Err(Cancelled));
+        let kept = session.computed();
+        drop(session);
+        assert!(has_team || kept < PHOTOS, "{kept}");
+        assert_eq!(archive.alone().1, PHOTOS - kept);
+    }
+}
+
+#[test]
 fn a_torn_or_damaged_journal_loses_only_those_answers() {
     let archive = Archive::new();
     let (answers, _) = archive.alone();
@@ -173,8 +211,9 @@ fn a_lie_voids_what_helpers_have_left_in_the_journal() {
 
     archive.remove_journal();
     archive.predict(5, &[LIAR], usize::MAX);
-    (1000..1200)
-        .for_each(|seed| write_photo(&archive.photos.path().join(format!("new{seed}.png")), seed));
+    for seed in 1000..1200 {
+        write_photo(&archive.photos.path().join(format!("new{seed}.png")), seed);
+    }
     let (all, computed) = archive.predict(5, &[LIAR], 0);
     assert!(all[..PHOTOS] == answers && computed > 200 + PHOTOS / 2, "{computed}");
     assert_eq!(archive.journal_file("helpers").metadata().unwrap().len(), 0);
