@@ -1,5 +1,9 @@
 //! When images get features without `--features`, and which.
 //!
+//! Small sets of photos need features, while drawings do better on pixels. With `--layers 512,256`, features reach 67.3
+//! % on 100 CIFAR-10 images per class, and pixels 61.2. On 300 MNIST digits, features reach 89.8 and pixels 94.7.
+//! Today's default networks were not part of this comparison.
+//!
 //! Rule: images get features unless there is a cause for pixels, so that the user can be told the cause.
 
 use std::{
@@ -104,6 +108,8 @@ pub(crate) fn pixel_causes(
 /// The limit of version 0.6.
 const MAX_SIGLIP_PHOTOS: u32 = 2000;
 /// On smaller pictures it is no better than the usual pair.
+///
+/// On the small pictures of CIFAR-10 and EuroSAT, SigLIP loses 2 points on average.
 pub(crate) const MIN_SIGLIP_SIDE: usize = 96;
 
 /// In smaller pictures every pixel counts, and they take little room anyway.
@@ -111,6 +117,12 @@ const MIN_JPEG_SIDE: usize = MIN_SIGLIP_SIDE;
 
 /// Whether these images, at this side, pass through JPEG by default. Grey ones often come from instruments, and their faint
 /// details matter.
+///
+/// A tuning on JPEG loses 4.3, 2.0 and 0.3 points on the grey solar cells with three seeds; no other grey set was
+/// measured. On colour photos that were JPEG files before, the features' accuracy stays within the standard error of
+/// about 2 points. Lossless against JPEG: groceries 64.2 and 64.2 (both 64.7 on the exact pixels of `predict`), and
+/// blood cells 65.6 and 67.3, with `resnet18-i8`; ants and bees 96.1 and 96.7 with the pair; hand signs 90.5 and 89.0
+/// with SigLIP. None of these sets chose the quality.
 pub(super) fn suits_jpeg(images: &Data, side: usize) -> bool {
     images.shape().channels > 1
         && images.usual_side().min(side) >= MIN_JPEG_SIDE

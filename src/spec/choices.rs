@@ -112,6 +112,8 @@ pub enum Features {
 
 impl Features {
     /// What photos get unless the settings say otherwise (docs/reference/RESULTS.md, "Photos").
+    ///
+    /// DINOv2 alone is not the default, because it loses about 7 points on hand signs.
     pub(crate) fn for_photos() -> Self {
         Self::Named("resnet18-i8+dinov2".to_owned())
     }

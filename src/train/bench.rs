@@ -151,6 +151,9 @@ pub fn step(
 }
 
 /// The speed-up of a step over one thread that its critical path allows on so many.
+///
+/// On 16 threads that is 11.9 for a step of LoRA, and 6.5 for the paper's network (`ffp2p bench step --critical-path
+/// 16`). The parts are timed on one thread, so memory bandwidth is ignored.
 pub(crate) fn critical_path(
     env: &Env,
     run: &Run,

@@ -82,6 +82,8 @@ fn lasting_name(folder: &Path, file: &str, current: String, records: Option<&Pat
 }
 
 /// Where a host records its names. The home is best, because nothing cleans it, but containers may share one.
+///
+/// The file `host-names` is beside the identity on a Mac's own disk, and otherwise in `/var/tmp/ffp2p-UID`.
 fn names_folder(folder: &Path) -> Option<PathBuf> {
     if is_on_a_macs_disk(folder) {
         return create_private_folder(folder).is_ok().then(|| folder.to_owned());

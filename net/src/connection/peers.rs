@@ -1,4 +1,6 @@
 //! The table of connected endpoints, bounded by the connection limit.
+//!
+//! If both peers have dialled, the connection of the smaller id stays.
 
 pub(crate) mod pulse;
 

@@ -3,6 +3,9 @@
 //! A broadcast names its **audience**, the members that its sender reaches. A receiver that reaches another one asks the
 //! sender to repeat it as gossip, and passes that on. While a link fails or recovers, a broadcast may come twice or not at all.
 //!
+//! A connection leaves the audience while a ping is unanswered, or after gossip has brought what the connection has
+//! not. The audience is sent only when it has changed.
+//!
 //! Rule: an audience follows from connections and their pings, never from which copy of a message came first. Otherwise
 //! relayed copies would hide the direct ones, and relaying would cause more of itself.
 

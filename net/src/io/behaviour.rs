@@ -1,5 +1,7 @@
 //! The libp2p protocols and their settings.
 //!
+//! A run's topic is derived from the hash of its id.
+//!
 //! Rule: every table that a peer can fill has a limit. Pings only detect half-open connections;
 //! `ffp2p-proto` decides whether a peer is alive.
 

@@ -1,5 +1,7 @@
 //! The bandwidth limit, per direction.
 //!
+//! The limiter has to go into debt for bytes that are not delayed, which the limiter of `governor` cannot.
+//!
 //! Rule: every byte counts against the limit, but only blobs are delayed, each on its own stream.
 //! So messages never queue behind a blob.
 

@@ -1,5 +1,7 @@
 //! Keeps each connection on the fastest link, as when a cable is plugged in during a run.
 //!
+//! Links of 1 Gbit/s and more count as equal.
+//!
 //! Rule: the new connection is authenticated and open before the old one closes, so the peer never leaves the run.
 //! Two machines with one link each measure nothing.
 

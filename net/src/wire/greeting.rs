@@ -29,6 +29,8 @@ pub(crate) struct Greeting {
 }
 
 /// The last word in the greeting of a visitor.
+///
+/// Peers do not advertise a visitor, and redial it only if it fell silent.
 const VISITS: &str = "visits";
 
 impl fmt::Display for Greeting {

@@ -1,4 +1,7 @@
 //! Converts between [`NodeId`] and libp2p's `PeerId`, which hold the same Ed25519 public key, and names an endpoint's nodes.
+//!
+//! A node's id is the key for slot 0, and otherwise BLAKE3 of the key and the slot. Requests and messages name both
+//! slots, and gossip names the sender's.
 
 use ffp2p_proto::{Hash, NodeId};
 use libp2p::PeerId;

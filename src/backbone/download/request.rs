@@ -1,5 +1,7 @@
 //! One request for a part of a file, through its redirects.
 //!
+//! Requests use `ureq`, because the `hf-hub` crate would bring another HTTP stack.
+//!
 //! Rule: the token goes only to the endpoint's own scheme, host and port.
 
 use std::{

@@ -1,4 +1,6 @@
 //! The file of an imported encoder: its int8 weights, with its description in the metadata. One hash thus covers both.
+//!
+//! Peers can verify the int8 file's hash without the floats or the hub.
 
 use std::{
     collections::HashMap,

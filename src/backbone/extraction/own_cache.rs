@@ -1,5 +1,8 @@
 //! The features that this machine has computed. Each network of a pair has its own cache, so another partner does not
 //! compute it again.
+//!
+//! Both networks are computed if the second one sees over 224 pixels, which changes the first one's input, and when the
+//! work is shared.
 
 use std::{collections::BTreeMap, io};
 

@@ -1,5 +1,7 @@
 //! Deals photos or texts out to a team, has what comes back checked, and computes the rest.
 //!
+//! A helper's cached features are audited when they are reused.
+//!
 //! Rule: a helper's features count only at the end, so one wrong result voids all of that helper's. They have a cache of
 //! their own, which `train` and `verify` never read.
 

@@ -2,6 +2,11 @@
 //!
 //! Gradients are summed over the mini-batch.
 //!
+//! SGD is `v <- 0.9 v + 0.1 gradient / B`, `w += gain lr (v - decay w)`, where the gain follows the warm-up and the
+//! schedule. Heads have a rate and a decay of their own, and biases do not decay. Muon treats all filters of a shard as
+//! one matrix. With adapters, Muon orthogonalises the gradient of each factor without momentum, and scales every
+//! tensor's step to a root mean square of its rate.
+//!
 //! Rule: [`Rule::apply`] works element by element, so threads may split a tensor anywhere. Work
 //! that needs the whole tensor belongs in [`Rule::finish`].
 

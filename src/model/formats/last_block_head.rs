@@ -1,4 +1,6 @@
 //! The head for `AutoModelForImageClassification`, which reads only the last block, where the model's reads several.
+//!
+//! The head is fitted at export, because fitting it in the run would change the model's bytes.
 
 use ndarray::Array2;
 

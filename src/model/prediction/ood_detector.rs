@@ -1,6 +1,10 @@
 //! Out-of-distribution (OOD) detection: photos whose features are far from those of all training photos.
 //!
 //! A few centres stand for the training photos, so that the summary fits into a spec.
+//!
+//! Parts of the features are checked separately: ResNet-18's stages 1 and 2 together, its stage 3, its stage 4, and a
+//! transformer's first and last stage. Each part gets its centres from k-means, and distances are between L2-normalised
+//! vectors. A quick model with few photos holds out each third in turn, if it has a record of its samples.
 
 use std::{
     ops::Range,

@@ -1,4 +1,6 @@
 //! The quick model's probabilities for a run's photos, so that peers can score the result without its backbone.
+//!
+//! The probabilities are stored as pairs of a u16 class and an f32 for each photo, in Base64.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use ndarray::Array2;

@@ -1,4 +1,8 @@
 //! An ensemble: the weighted mean of the tuned and the quick model's probabilities, and the choice of its weight.
+//!
+//! For n validation photos, where the calibrated tuned and quick models give the label the probabilities t and q, the
+//! weight w maximises `sum(log(w t + (1 - w) q + 0.01)) + (1 + n / 10) log(w (1 - w))`. For labels or a number, it
+//! minimises the squared error.
 
 use ndarray::Array2;
 

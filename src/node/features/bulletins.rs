@@ -1,5 +1,9 @@
 //! What the owner of photos and its helpers post, as JSON.
 //!
+//! The owner posts the networks that it serves, the round's backbone and leases, its rounding, and any data set of a
+//! tuning, which the future keepers fetch in advance. A helper posts the hash of each finished piece and, for `--time`,
+//! its speed and its free space.
+//!
 //! Rule: it is untrusted. Reading checks every bound.
 
 use std::time::Duration;

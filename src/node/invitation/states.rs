@@ -1,5 +1,8 @@
 //! The states that the host of an invitation and its members post, as JSON.
 //!
+//! A member's upload replaces its earlier one. Any backbone other than a single float ResNet-18 is posted as
+//! `networks`, and the field `backbone` then holds a placeholder.
+//!
 //! Rule: it is untrusted. Reading checks every bound, and texts are escaped where they are shown.
 
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};

@@ -1,4 +1,6 @@
 //! Gets the inputs of an existing run from the user's files, the cache or its peers.
+//!
+//! A joining node rebuilds the spec from its settings and the data set, and requires the same bytes.
 
 use std::{path::Path, sync::Arc};
 

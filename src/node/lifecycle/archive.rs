@@ -1,5 +1,7 @@
 //! Serves the models of the runs that a helper has left, also after a restart.
 //!
+//! File requests that name no run are served from the archive.
+//!
 //! Rule: a model goes only to the machines that its run admitted, and to none once the run is withdrawn or removed.
 
 use std::{

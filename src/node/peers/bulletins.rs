@@ -1,4 +1,6 @@
 //! Reads the bulletins of a node's peers again and again, for an invitation or for shared features.
+//!
+//! Polling needs no retries, and the released `Message` enum cannot gain variants.
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -1,5 +1,8 @@
 //! Passes on how much of the bar a run's preparation has filled, so that all machines show the same progress.
 //!
+//! A member's bulletin is the filled part of the bar, in thousandths. Each node reads it from a new peer, and keeps the
+//! largest.
+//!
 //! Rule: the figure is only shown. A peer that lies about it moves a bar, and nothing else.
 
 use ffp2p_net::{Event, Handle};

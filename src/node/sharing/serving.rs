@@ -1,5 +1,8 @@
 //! The blobs that a node serves: its store, its data set, the initial model and the backbone.
 //!
+//! A tuned ResNet's weights are the spec's initial model. LoRA's frozen weights are named and served like a backbone,
+//! and so is the quick model, unless it is fitted late. The id of private data describes only the shape of a sample.
+//!
 //! Rule: private data is never served.
 
 use std::{

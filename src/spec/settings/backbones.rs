@@ -52,6 +52,8 @@ pub(crate) fn published_weights(pretrained: Pretrained) -> impl Iterator<Item = 
 /// In a quick model, a second network sees this much of the first one's side. With more, it would take much longer.
 const SECOND_SIDE_PERCENT: usize = 70;
 /// With less, the features of a second network make the model worse.
+///
+/// At 70 pixels, DINOv2 costs the pair 2 points on hand signs.
 const MIN_SECOND_SIDE: usize = 84;
 
 /// The side nearest to `wanted` that a network can read.

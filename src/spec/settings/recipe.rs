@@ -46,6 +46,11 @@ struct Effort {
 const FULL: Effort = Effort { filters: 64, pairs: false, samples: 100_000 };
 
 /// Fewer images are learnt as well with half the filters.
+///
+/// On 300 images of CIFAR-10, half the filters take a third of the time and cost half a point (`tests/lab/lengths.py`).
+/// From this many images on, convolutions come in pairs. On 10,000 images, pairs reach 78.1 % against 77.4 with a head
+/// for each (`--branches 1 --views 2 --epochs 5 --products f32`), which is within the standard error, and int8
+/// quantization leaves that unchanged. Pairs halve the machines that a run can keep busy.
 const MANY_IMAGES: u32 = 1000;
 
 /// About 40 epochs, and more for a handful of images, whose epochs have hardly any steps.

@@ -1,5 +1,7 @@
 //! Training threads.
 //!
+//! `--nice` affects only the training and scoring threads, so that heartbeats stay on time.
+//!
 //! Rule: their number and their priority change how long a step takes, never its result.
 
 mod priority;

@@ -1,5 +1,9 @@
 //! Chooses `--resolution` and `--crop`, by a linear probe on a sample of the training photos.
 //!
+//! The probe's score is the labels' explained variance in cross-validation. Photos of which most are twice as long as
+//! wide are squeezed without a probe. Federated runs and projects with contributors have no probe. A resolution is a
+//! multiple of 32 for ResNet-18, and of 14 for DINOv2.
+//!
 //! Rule: the choice follows from the photos alone, so every machine makes the same.
 
 use std::sync::{Arc, OnceLock};
@@ -21,6 +25,8 @@ use crate::{
 /// Many photos are enlarged only if that raises the probe's score by this share, because it doubles their time.
 const WORTH_ENLARGING: f32 = 0.3;
 /// The ends of oblong photos are cut off only for this gain, and only on the evidence of this many photos.
+///
+/// Cropping costs 10 points of balanced accuracy on defects of magnetic tiles, and gains 2 on ants and bees.
 const WORTH_CROPPING: f32 = 0.05;
 const MIN_PROBED: u32 = 100;
 /// A lower score is mostly noise, so gains are measured against this one.

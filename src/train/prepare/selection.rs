@@ -1,5 +1,9 @@
 //! Model selection: before a small run, cross-validated trials choose its length and calibrate its probabilities.
 //!
+//! The recipe's length is halved repeatedly, and the lowest validation cross-entropy wins. Trials for classes ignore
+//! the weights of `--init`. A long run on features still gets one trial, unless that would cost more than the features
+//! did.
+//!
 //! Rule: they see only the training split, and their result is part of the spec. So the test score stays honest,
 //! and every peer, even one without the data, exports the same file.
 

@@ -50,6 +50,9 @@ pub struct CostModel {
 
 /// Costs measured on one core of 50 to 100 GFLOP/s (docs/reference/PERFORMANCE.md), those of the network and the
 /// decisions next to shards of infinite width. That of a message is fitted to rooms of 4 to 64 nodes.
+///
+/// In the lab's longer runs, nodes spend 76 to 83 % of their time on training, up to 4 % each on encoding and merging,
+/// up to 7 % on scores, up to 8 % on audits and first results, and 4 to 12 % on waiting.
 const MEASURED: CostModel = CostModel {
     layers: Vec::new(),
     drawing: 0.0008,

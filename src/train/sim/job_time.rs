@@ -1,5 +1,7 @@
 //! The time of a whole job: the features of photos, the quick model of a tuning, the helpers' downloads, and the run.
 //!
+//! The estimate counts images at their compressed size, and omits the decoding of large files.
+//!
 //! Rule: `sim` and `--time` both use this arithmetic. They differ only in where its inputs come from.
 
 use ffp2p_proto::transfer::keepers::COPIES;

@@ -1,5 +1,7 @@
 //! Audits: recomputing the chapters of other peers, and correcting false ones.
 //!
+//! A random audit covers a whole chapter, because a single branch would leave the merge unchecked.
+//!
 //! Rule: only computation is proof. A correction names all its inputs, and every peer that can
 //! recomputes the chapter before accepting it.
 

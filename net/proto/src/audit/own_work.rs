@@ -1,5 +1,7 @@
 //! This peer's own branches in a chapter that it checks. Training them again would prove nothing about others.
 //!
+//! An audit skips the own branches, except with `--audit all` or after any mismatch.
+//!
 //! Rule: a change counts only if it was trained here, from the starts of the audit.
 
 use std::collections::BTreeMap;

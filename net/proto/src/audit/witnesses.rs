@@ -3,6 +3,10 @@
 //! The peers that train form a ring in the order of their keys, and each is a witness for the next [`WITNESSES`]. So
 //! attestations lead from any of them to all others, and nobody's share of the checks grows with the room.
 //!
+//! Only trainers are witnesses, because a spare peer cannot be verified, so nobody could believe it. A peer that is
+//! nobody's witness recomputes one witness's result to begin its chain. Both witnesses recompute a result even if it is
+//! attested, and every other peer fetches the starting checkpoint meanwhile, in case the turn passes on.
+//!
 //! Rule: no first result stays unchecked. If no believed witness attests it, the turn passes on, and finally to everybody.
 
 use std::cmp::Reverse;

@@ -3,6 +3,9 @@
 //! The batches of one layer and step are announced together, so that a reader needs one message and one
 //! fetch. Batches that are not due yet, or whose announcement was lost, follow the reader's next
 //! request.
+//!
+//! Only the readers get an announcement, so broadcasts stay small, and a reader's request also provides back-pressure.
+//! A batch is due if it will be read within half a window.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -3,6 +3,8 @@
 //! The owner trains each shard in turn from the previous chapter's checkpoints. Activations stay local,
 //! so a lost branch restarts. A refreshed shard that is already trained only recomputes its outputs,
 //! which preserves the work of other federated peers.
+//!
+//! The checkpoints of the higher shards are fetched in advance. Local batches are not hashed.
 
 use std::ops::Range;
 

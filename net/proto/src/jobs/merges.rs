@@ -2,6 +2,10 @@
 //!
 //! One peer merges and announces the mean, which is as small as one change. The others rebuild the same
 //! bytes from an earlier checkpoint and the means since.
+//!
+//! With M branches, the owner of branch (chapter + shard) mod M merges. A peer fetches a whole checkpoint only if that
+//! is smaller than the means. A merger repeats the changes of peers that it has not verified, so that all check them. A
+//! peer that rebuilds a known checkpoint says so in its next heartbeat, or at once in a federated run.
 
 use std::collections::{BTreeMap, BTreeSet};
 

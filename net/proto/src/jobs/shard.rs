@@ -1,5 +1,8 @@
 //! Jobs whose task is a shard.
 //!
+//! A refreshed shard's window is at least two chapters, and it changes owner only after the recomputation: overlapping
+//! would need two states of the shard. If the owner dies in between, the next one trains the chapter again.
+//!
 //! Rule: a refreshed shard trains a whole chapter, then recomputes its outputs, and only then begins
 //! the next. The chapter's inputs are held until then.
 

@@ -2,6 +2,8 @@
 //!
 //! Encoding, announcing and merging every branch would take a third of its time. Others see a lease on all branches, and then
 //! checkpoints that name their parents. They verify and audit those like any result.
+//!
+//! Federated runs never hand over whole chapters.
 
 use crate::audit::parents_digest;
 use crate::known::Known;

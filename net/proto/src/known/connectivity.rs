@@ -1,6 +1,8 @@
 //! Pairs of peers that cannot work together, because of a broken link or false bytes.
 //!
 //! Each peer announces the peers that it avoids, so that the others can work around the pair.
+//!
+//! The list of a peer that avoids more than half of the others is ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
 

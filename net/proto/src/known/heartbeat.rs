@@ -1,5 +1,7 @@
 //! Writes and reads heartbeats.
 //!
+//! Heartbeats carry full state. Deltas would save little, because most of a heartbeat's cost is the wake-up.
+//!
 //! Rule: a heartbeat is self-contained, so that the next one makes up for any lost message.
 
 use std::cmp::Reverse;

@@ -1,5 +1,8 @@
 //! The live peers. A peer is a member until it says goodbye or times out.
 //!
+//! A late peer is called twice a second, and each call comes with a ping. Whoever hears a call and no answer within 0.3
+//! s calls that peer directly. A peer that misses all those that it watches calls everybody.
+//!
 //! Rule: a timed-out peer may return. After a goodbye it may not, since keys are new at every start.
 //!
 //! Silent members are found at a cost that does not grow with the room. In a large room, a peer without news shows signs of

@@ -1,5 +1,10 @@
 //! The trainer of each chapter, for the export's record.
 //!
+//! With merged federated branches, the record names the trainer of each branch, numbered over the run. The merger
+//! broadcasts that for each chapter, because only the merger knows which of two results it took. Given all the data,
+//! the record reproduces a federated model, unless a cell was trained twice or peers came and went. An exact record
+//! would add an id per branch to every merge message.
+//!
 //! Rule: peers can lie about it, so no decision depends on it.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,9 @@
 //! The standing of each peer: it works, keeps replicas or only looks, and may be unreachable or not trusted.
 //!
+//! A peer only looks if it is an observer or an onlooker, is leaving, has not been heard yet, or has another basis; no
+//! work waits for it. The offers of an unreachable peer are ignored. A peer is not trusted if it has stalled its task,
+//! keeps failing to deliver, or has another basis; its leases are ignored, and others take its tasks.
+//!
 //! Rule: a peer's part follows from its heartbeat, so all peers agree on it and can take turns by it.
 //! Reach and trust are this peer's own findings and must not change the part: an unreachable worker
 //! still works for the others, and a stalled one still needs checkpoints.

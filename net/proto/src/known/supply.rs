@@ -2,6 +2,9 @@
 //!
 //! An offer counts unless its holder failed to deliver or the readers cannot reach it. Tables are the
 //! feedback shard's checkpoints, which the lowest shards read some chapters later.
+//!
+//! Tables come from a shard of their own, so that they are replicated and recovered like any checkpoint. That shard's
+//! owner recomputes a table that no peer delivers.
 
 use std::ops::Range;
 

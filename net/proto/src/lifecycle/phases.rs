@@ -1,5 +1,9 @@
 //! What a machine does before, between and after runs. A shell reports what it sees, and carries out the [`Phase`].
 //!
+//! A helper on standby asks the members whether the run is complete. If all members leave, a helper that has left as
+//! surplus resumes the run. The first search for a run lies outside this state machine, because only then is the user
+//! present to answer prompts.
+//!
 //! Rule: silence ends nothing. A machine leaves a run only if that is complete, stopped, beyond its means or a
 //! demonstration, if nobody is left to hand it over, if it is surplus there, or for another run that has a better claim on it.
 
@@ -32,6 +36,8 @@ const MAX_DOUBLINGS: u32 = 8;
 const SPARE_MS: u64 = 8000;
 
 /// Machines that could move take turns of this length, so that each sees whether the one before it has left.
+///
+/// In each turn in which a free seat stays free, a waiting helper passes half of those before it.
 const TURN_MS: u64 = 3000;
 
 /// A machine does not return this soon to a run in which it was spare.

@@ -1,5 +1,8 @@
 //! Which machines want a run, and whom they let into it. The network checks the signatures.
 //!
+//! An allow list is part of the signed request, not of the spec: in the spec, admitting one more machine would start
+//! another run.
+//!
 //! Rule: the result does not depend on the order in which requests arrive. A machine's later request replaces its
 //! earlier one, and a withdrawal replaces the request that it names.
 

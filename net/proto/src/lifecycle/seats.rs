@@ -1,5 +1,11 @@
 //! How many helpers a run takes, and which. The others wait outside, where they cost it nothing.
 //!
+//! A run announces two numbers of seats, of which helpers take the highest that they hear. The gradual number counts
+//! the present trainers and the spare workers; it is for a helper on Wi-Fi, or one that has been surplus in this run.
+//! The number for all other helpers counts every machine that the run could use on a perfect network, and equals the
+//! gradual one once a worker is not needed, or two train on Wi-Fi. Helpers take the lowest announced number of members.
+//! Members that are paused, late or only look take no seat.
+//!
 //! Rule: a run keeps the workers that its placement uses, and a few spare ones. Waiting machines form a queue that each can
 //! compute, so that they do not all come at once.
 
@@ -13,6 +19,10 @@ use crate::{Idle, NodeId, Pace};
 pub const SPARE_WORKERS: u16 = 2;
 
 /// Benchmarks of equal machines differ, so a machine needs this share of a worker's speed to displace it.
+///
+/// A waiting helper does not count the members that it would displace, nor the wireless ones while it is wired. An idle
+/// helper leaves if the spare workers are better, and a machine that asked for the run is in it. A keeper of a tuning's
+/// photos neither queues nor leaves.
 const CLEARLY_FASTER_PERCENT: u64 = 150;
 
 /// What a helper tells all peers about its machine.

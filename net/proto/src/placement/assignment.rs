@@ -1,5 +1,7 @@
 //! Assigns contiguous shards to peers, so that the slowest peer's step is as short as possible.
 //!
+//! A move must gain more than 10 % by default.
+//!
 //! Rule: peers with the same knowledge compute the same assignment, even after some have claimed their
 //! part of it.
 

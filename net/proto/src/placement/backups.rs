@@ -2,6 +2,9 @@
 //!
 //! Any two results of a branch are equal, so a backup needs no lease, and the first result counts.
 //!
+//! A branch is also late if its owner is too slow to be given work. Equal idle peers go by their keys, and a backup
+//! without a result gives way to a new owner. Federated runs have no backups.
+//!
 //! Rule: a peer has one backup at a time. Further peers join in only after the first has had its time.
 
 use std::cmp::Reverse;
@@ -22,6 +25,8 @@ const LATENCY_MS: u64 = 250;
 /// An owner may take this many times as long for a shard as it has announced.
 const TOLERANCE: u64 = 2;
 /// After so many late branches in a row, an owner's leases are ignored for a while.
+///
+/// The time for which the leases are ignored doubles with each repeat.
 const MAX_STRIKES: u32 = 2;
 
 /// A branch of the first open chapter that another peer has yet to deliver.

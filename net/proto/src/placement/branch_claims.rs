@@ -6,6 +6,8 @@
 //! - Without merging, if all are busy, the peer furthest ahead takes an orphaned lowest chapter.
 //! - Federated branches rotate instead, so that all data count equally.
 //! - A peer that misses its turn is skipped until it takes a branch.
+//!
+//! At most as many chapters are open at once as there are shards.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};

@@ -1,5 +1,8 @@
 //! Gives leases on shards away: for balance, or because this peer leaves, pauses or is sidelined.
 //!
+//! A leaving or pausing peer gives its shards away at the ends of their chapters, and a shard that nobody can take
+//! waits there.
+//!
 //! Rule: a lease moves in a heartbeat, so that the new owner also learns which blobs this peer holds.
 
 use std::collections::{BTreeSet, VecDeque};

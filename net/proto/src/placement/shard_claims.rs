@@ -1,4 +1,8 @@
 //! Claims leases on vacant shards. The assigned peer has the first turn.
+//!
+//! A shard is vacant if it has steps left to train or recompute, and no live, trusted owner. Peers may see different
+//! members, and so disagree on the assignment; the turn therefore passes on. A peer whose run has stalled for long also
+//! takes over the shards of peers that have finished.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,10 @@
 //! Chooses the peers that take branches: those with which the run is expected to finish first.
 //!
 //! A peer's time for a branch is that of its training and of its transfers. A peer that trains alone has no transfers.
+//!
+//! The transfers of all wireless peers add up on one channel, which limits the team. Wireless trainers keep their
+//! places unless another peer is clearly faster. To replace a lone trainer, the remaining chapters must also make up
+//! for fetching the model. If the lag of the tables leaves no chapter to spare, peers are chosen as without merging.
 
 use std::cmp::Reverse;
 

@@ -1,5 +1,7 @@
 //! The shape of a run: shards, steps, chapters and costs.
 //!
+//! Federated runs do not split their last score.
+//!
 //! Rule: only integers, so that peers with the same plan get the same cells.
 
 use std::ops::Range;

@@ -2,6 +2,10 @@
 //!
 //! Rendezvous hashing gives the order, and one more peer tries with each missed turn. If a worker
 //! cannot reach any holder, a peer that reaches both holds an extra replica as a bridge.
+//!
+//! The owners of the next chapter count among the replicas, because they fetch the checkpoint anyway. At an epoch's
+//! end, the peer that will score it comes first. Peers with better links are preferred. Every checkpoint is replicated
+//! unless replication falls behind, because otherwise losing two nodes could restart shards from the beginning.
 
 use std::collections::BTreeSet;
 

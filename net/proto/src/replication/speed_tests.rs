@@ -2,6 +2,9 @@
 //!
 //! Learning of a slow link from a task would hold up all peers, and an idle peer would never learn that its link has
 //! recovered. Tests run in rounds, and only while the link is not known to be fast enough.
+//!
+//! Before its first lease, a worker tests its link by fetching blobs of zeros, which every worker serves. It repeats
+//! the test while the link seems slow. Federated runs have no such tests.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

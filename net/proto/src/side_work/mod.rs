@@ -1,5 +1,9 @@
 //! Work beside the training: the quick model's fit, and scores. Peers take its pieces from one queue.
 //!
+//! A piece is long once it has waited for too many chapters, or behind too many others. Among nine or more trainers
+//! every random audit is long, if the others suffice for the run. Disputes and checks of first results always alternate
+//! with the training. Side work does not count towards a peer's measured speed.
+//!
 //! Rule: scores and random audits get the time in which no cell is ready. A peer whose piece proves long takes no new
 //! branch until that is done, because every merge would wait for a branch at half speed. Only a peer that cannot step
 //! aside takes turns. The fit comes first, and its peer takes no branch meanwhile.

@@ -2,6 +2,10 @@
 //!
 //! The run id names the file that it is made from, so any worker can make it again, with the same bytes.
 //!
+//! The machine with the photos fits at once, and without helpers it does so before its node starts. One helper that is
+//! not copying the photos copies the inputs, and all peers copy the result. A peer needs the result for the last score
+//! and for the model; if nobody has either file, it says so and waits.
+//!
 //! Rule: another peer's result stands only until it is doubted. That is so if an audit draws it, if there is a second one, or if
 //! the run ends before any of its makers is verified. A peer's own result is final.
 

@@ -2,6 +2,10 @@
 //!
 //! In a large room, news goes to all with the next beat. The pauses between further heartbeats then double, as in
 //! Trickle (RFC 6206), and the beats between them are signs of life to the [watchers](crate::known::members).
+//!
+//! A peer that trains a branch, has the model, or is paused in a run whose peers lease chapters, wakes only for
+//! heartbeats and timeouts. The pauses grow to one beat for every eight members. A trainer's progress is paced by the
+//! number of trainers instead.
 
 use std::collections::BTreeSet;
 

@@ -3,6 +3,8 @@
 //! A file is verified in pieces, and requested in much smaller blocks. A block that has arrived is kept when its sender
 //! vanishes, so a gap costs only what was on its way.
 //!
+//! Each machine takes the pieces in an order of its own.
+//!
 //! Rule: a peer is banned only for a false piece that it sent alone. After the first false piece, each has one sender.
 
 pub mod keepers;

@@ -1,5 +1,7 @@
 //! Decides when a peer is pinged, and when its connection is in doubt or dead. Performs no I/O.
 //!
+//! libp2p's own pings cannot skip a busy connection, or slow down in a large room.
+//!
 //! Rule: anything that the peer sends answers a ping, and only an unanswered ping counts against it. Silence alone is normal.
 
 use std::time::Duration;

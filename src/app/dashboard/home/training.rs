@@ -1,5 +1,7 @@
 //! The process that trains a project: a private worker, or `ffp2p join` if it is shared.
 //! Its events go to the project's log, where the page reads them.
+//!
+//! In a process of its own, a failed run cannot take the page down. The private worker and `join` use the same store.
 
 use std::{
     io::{self, BufRead as _, BufReader, Read as _},

@@ -3,6 +3,10 @@
 //! Microscopes and industrial cameras store 10 or 12 bits in 16, so the upper byte alone is nearly black. Radar has
 //! negative values, and icons may be white on nothing.
 //!
+//! Images that use only 8 to 14 of 16 bits keep those bits, scaled to a byte. With negative or very large values, or
+//! too few shades, their range is stretched from black to white. Transparent areas become white; black if nearly all
+//! drawings are white, and grey if some are.
+//!
 //! Rule: tones are found for a whole set, never for one of its images: a dark image has to stay dark.
 
 use serde::{Deserialize, Serialize};

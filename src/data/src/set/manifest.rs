@@ -1,6 +1,8 @@
 //! The manifest of a set of files: its dimensions, and the hash of each piece of its content.
 //!
 //! The set's id is the manifest's hash, so every piece from a peer can be verified on arrival.
+//!
+//! The manifest includes the class names, because they give the labels their meaning.
 
 use std::ops::Range;
 

@@ -2,6 +2,8 @@
 //!
 //! A model that has seen one frame of a burst recognises the next, and its score then says nothing about new ones.
 //!
+//! Within a class, samples are ordered by hash, or by file name for images with a split of their own.
+//!
 //! Rule: classes alternate, so that every prefix of a split is balanced. The order of files has no effect.
 
 mod copies;

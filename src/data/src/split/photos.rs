@@ -1,4 +1,7 @@
 //! The groups of a set of photos: their copies, series and subjects.
+//!
+//! A number or a set of labels that more than 20 photos have counts as a class: its groups are divided if there are too
+//! few.
 
 use std::collections::{BTreeMap, BTreeSet};
 

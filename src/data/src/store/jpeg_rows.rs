@@ -148,6 +148,7 @@ pub(crate) fn bounds(start: u64, lens: impl Iterator<Item = usize>) -> Vec<u64> 
     std::iter::once(start).chain(ends).collect()
 }
 
+/// Chroma is not subsampled.
 const QUALITY: u8 = 92;
 
 /// Encodes three square planes, without chroma subsampling.

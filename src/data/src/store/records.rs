@@ -1,5 +1,7 @@
 //! Records of bytes that are appended to a file, and found again by their places.
 //!
+//! The file is not mapped into memory: mapping needs `unsafe`, and a shortened file would kill the process.
+//!
 //! Rule: every read is checked, and no record moves. So processes share a file without a lock.
 
 use std::{

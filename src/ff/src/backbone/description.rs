@@ -12,6 +12,8 @@ use crate::samples::photo::PixelScaling;
 
 /// The description of a pretrained network. It is a chain of stages: features are taken after each, and in tuning
 /// each is a layer with a head of its own.
+///
+/// A network is a description, and not a trait that programs implement, because a spec must name its mathematics.
 #[doc(hidden)]
 #[derive(Clone, Copy)]
 pub struct Pretrained {

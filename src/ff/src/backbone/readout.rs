@@ -1,4 +1,8 @@
 //! How the output of a stage becomes features: it is pooled over the photo, and each value is stored as a byte.
+//!
+//! A convolutional stage gives the mean x of each channel, stored as s sqrt(x). A transformer gives any class token and
+//! the mean of its patches, stored as 128 + s (x - x0), where x0 is the test pattern's feature, and s is divided by the
+//! magnitude of x0 where that exceeds 1.
 
 use crate::map::Map;
 use crate::onnx::{OnnxGraph, OnnxValue};

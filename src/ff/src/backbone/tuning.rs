@@ -1,4 +1,7 @@
 //! The ways to fine-tune a pretrained network. Other code asks for the one property that concerns it.
+//!
+//! With LoRA the frozen blocks are a layer of their own. In the first tuned group, they would make it twice as slow as
+//! the others.
 
 /// What a way of fine-tuning implies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

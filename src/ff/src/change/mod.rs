@@ -1,5 +1,10 @@
 //! The changes of a chapter's branches, and their mean (local SGD; McMahan et al. 2017).
 //!
+//! With `u8` and `u4`, SGD's momentum is not sent, but recovered from the mean change. The moments of Adam, and of Muon
+//! on convolutions, are sent; Adam's second moments travel as square roots that are rounded up. With LoRA and Muon,
+//! each change is multiplied by an outer step: 1.5 from four branches on, and 2 from eight. The joint head is exempt,
+//! because it would overshoot.
+//!
 //! Rule: a chapter's end depends only on its start and the changes in branch order. A change is
 //! quantised before any use, so sender and receiver have the same values.
 

@@ -2,6 +2,9 @@
 //!
 //! Processors differ only in whether they round a product before adding it. The hash of a few
 //! training steps reveals this.
+//!
+//! Unusual rounding is part of the spec, because a machine that rounds differently would otherwise be mistaken for a
+//! malicious peer.
 
 use std::fmt;
 

@@ -2,6 +2,13 @@
 //!
 //! From random weights and few photos, gradient descent stays one to four points behind that classifier.
 //!
+//! A block is a stage of a network. The weights enter through the layer's start, so model files and exports need no
+//! scaling of the inputs.
+//!
+//! Three quarters of the layer's units get random mixtures of the classifier's scores, in opposite pairs, and the head
+//! undoes the mixing. The other units start at random. With `--balance` or logit adjustment, rare classes get larger
+//! targets.
+//!
 //! Rule: the start follows from the spec and the training samples alone, so every machine computes the same one.
 
 mod cholesky;

@@ -1,4 +1,9 @@
 //! Augmentation: shifts, mirroring and cutout.
+//!
+//! An image is flipped before it is shifted, and the label is written last. All passes of a step see the same image.
+//! Reflection does not repeat the edge pixel. With alternate flips, half of the images start flipped. Cutout fills a
+//! square around a random pixel with each channel's mean, which helps runs that are long enough to overfit. Views shift
+//! down-right and up-left.
 
 use ndarray::Array2;
 

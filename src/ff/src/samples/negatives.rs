@@ -1,4 +1,8 @@
 //! The order of the samples in an epoch, and their wrong labels.
+//!
+//! A wrong label is drawn from the softmax of the wrong classes' accumulated neutral logits, divided by the
+//! temperature. With L layers, chapter c reads the table from the end of chapter c - L - `extra_lag`. Where the network
+//! is often wrong, likely labels are thus often drawn as wrong, which weakens the goodness classifier.
 
 use ndarray::Array2;
 

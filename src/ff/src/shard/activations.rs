@@ -1,5 +1,7 @@
 //! Activation batches: a layer's outputs for one step.
 //!
+//! The optimiser's state must be finite too, with no negative second moment.
+//!
 //! Rule: rows come in the order positive, negative, neutral pass, each in batch order; the softmax
 //! objective has the neutral pass alone.
 

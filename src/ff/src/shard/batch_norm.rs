@@ -1,5 +1,9 @@
 //! Batch normalisation (Ioffe and Szegedy 2015), then gain, bias, shortcut and ReLU.
 //!
+//! A dense unit is a channel with one position. The running statistics are part of the checkpoint, and are averaged
+//! over branches. Refreshed activations use their own batch's statistics, without updating the running ones. In a
+//! federated run, the running statistics drift towards the data of whichever machine trains the shard.
+//!
 //! Rule: each sample is summed over its positions in order, then the samples are summed in order in
 //! double precision, so threads cannot change the result.
 

@@ -3,6 +3,9 @@
 //! An image is multiplied once for all labels. With x the image with empty slots and s the label
 //! strength, the input's length r is the same for every label y. So the normalised product is (x W
 //! + s W\[y\]) / r, and the neutral one is (x W + s/C sum of W\[c\]) / r0.
+//!
+//! With `--label-embedding append`, the slots are extra inputs before the pixels. Contrast normalisation comes before
+//! the label is written.
 
 use ndarray::Array2;
 

@@ -4,6 +4,9 @@
 //! Umeda 1984). That comes close to a ridge regression in few passes, where gradient descent does not, and it keeps no
 //! samples.
 //!
+//! The joint head also reads the output of SigLIP's frozen attention pooling. With logit adjustment, it shifts its
+//! targets so that all classes have the same mean.
+//!
 //! Rule: a head's gradient never reaches another shard, and no gradient leaves the joint head.
 
 use std::ops::Range;

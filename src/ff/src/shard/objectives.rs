@@ -1,4 +1,8 @@
 //! The objectives: from a shard's pre-activations to its outputs, losses and gradients.
+//!
+//! With goodness, each head learns by cross-entropy given the logits of the layers below. With softmax, a head stands
+//! alone, and its exact gradient goes into its own layer only. Convolutions need softmax: in one comparison on
+//! CIFAR-10, goodness methods reached 29 to 42 %, and a local cross-entropy 89 % (arXiv 2609.33240).
 
 use ndarray::Array2;
 

@@ -1,4 +1,7 @@
 //! The operations of each kind of layer.
+//!
+//! In a pair, the lower convolution has no dropout, and its activations are not quantized. The batch normalisations of
+//! a stage have a gain and a bias.
 
 use crate::backbone::{Encoder, Pretrained};
 use crate::layer::{Layer, ProductSpec};

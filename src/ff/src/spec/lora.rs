@@ -1,4 +1,8 @@
 //! What LoRA changes in a spec: when adapters learn, the last fit of the joint head, and the settings that it rules out.
+//!
+//! The last fit consists of steps, because a ridge regression afterwards would need every photo's features on one
+//! machine. The heads do not start from the quick model, which reads another network and other blocks, and has seen the
+//! validation set.
 
 use std::ops::Range;
 

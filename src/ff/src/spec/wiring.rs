@@ -1,5 +1,9 @@
 //! The operations of a shard and of its head, where each has its parameters and statistics, and the sizes that follow.
 //!
+//! A head's hidden layers have batch normalisation and ReLU, but no bias; on a dense layer, `--head conv` adds two
+//! dense layers. The head of the last stage normalises the mean of each channel, adds a bias, and is linear. The head
+//! of a group normalises any class token and the mean of the patches.
+//!
 //! Rule: the order of the parameters is the order in checkpoints, changes and initialisation: the layer's last
 //! operation, its others, any joint head, two places for the head's operations (0 x 0 if absent), and the head's output.
 

@@ -16,6 +16,8 @@ pub(crate) struct Outcome {
 
 /// Turns logits (B x classes) into gradients of the log-likelihood: smoothed one-hot label
 /// minus softmax. The reported loss uses the unsmoothed label.
+///
+/// With smoothing S, the target is 1 - S for the label, plus S / classes for each class.
 pub(super) fn gradients(logits: &mut Array2<f32>, labels: &[Label], smoothing: f32) -> Outcome {
     let classes = logits.ncols();
     let share = smoothing / classes as f32;

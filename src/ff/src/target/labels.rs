@@ -1,4 +1,6 @@
 //! Any number of labels for each sample: a sigmoid and a binary cross-entropy for each.
+//!
+//! Each logit is offset by its label's frequency, so rare labels start rare.
 
 use ndarray::Array2;
 use serde::{Deserialize, Serialize};

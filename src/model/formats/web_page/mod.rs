@@ -3,6 +3,10 @@
 //! The page holds the model's ONNX file and a small interpreter, and prepares samples as `predict` does.
 //! What it cannot read in the same way, it refuses.
 //!
+//! onnxruntime for the web would add over 10 MB to the binary. The page also decodes PNG and resizes by itself, because
+//! a canvas keeps 8 bits, and browsers obey Exif for some formats only. For an ensemble, it makes the smaller square
+//! from the larger.
+//!
 //! Rule: names reach the page only in base64, never as markup.
 
 use std::{

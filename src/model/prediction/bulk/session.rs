@@ -1,5 +1,7 @@
 //! Gets each sample's answer from the journal, from this machine or from a team.
 //!
+//! One wrong answer voids all of that helper's answers, and all that helpers left in the journal in earlier commands.
+//!
 //! Rule: a team only fills the journal. Nothing is shown before its last audit, which may void earlier answers.
 
 use std::{

@@ -1,6 +1,10 @@
 //! The endpoint of this process. Its searches, downloads and runs are nodes that share one port and one set of connections.
 //!
 //! A program that has not gone [`Online`] gets an endpoint for each node, so that it can run several networks.
+//!
+//! A command keeps its endpoint, and each run gets a new node on it. So connections outlive runs, while a helper that
+//! returns is a newcomer without old leases. The library and the project page open an endpoint for each job, because
+//! jobs may have different secrets.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,4 +1,9 @@
 //! The recipe of `--tune`. It is measured in docs/reference/RESULTS.md, "The benchmark for photos".
+//!
+//! A tuning keeps all patches, because dropping half saves a quarter of the time but costs 2 to 5 points. It does not
+//! cache the frozen blocks, which would save at most 12 %. Heads fitted on the frozen network make a worse start, and
+//! an exact ridge regression as the joint head is 1 point behind. A tuned model alone is unreliable with 60 to 120
+//! training photos: it gains 17.5 points on blood cells, and loses 0.5 to 4 on three other sets.
 
 mod full;
 pub(in crate::spec) mod lora;

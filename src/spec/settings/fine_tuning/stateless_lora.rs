@@ -1,4 +1,7 @@
 //! The default recipe for DINOv2: steps without optimiser state, so that many branches can train at once and send little.
+//!
+//! Four nodes send 23 MB with eight branches, besides the photos, in two epochs on the benchmark's EuroSAT at 42
+//! pixels.
 
 use super::{Length, Method, lora, short_lora::SHORT_LORA};
 use crate::{
@@ -6,6 +9,8 @@ use crate::{
     spec::{ActivationKind, SpecBuilder},
 };
 
+/// SigLIP keeps Adam, because this recipe costs it 1 to 5 points on three sets at 64 or 96 pixels (`--compare false
+/// --epochs 6`). Its own resolution was not measured.
 pub(super) const STATELESS_LORA: Method = Method { settings, ..SHORT_LORA };
 
 pub(crate) const MAX_DEFAULT_BRANCHES: u64 = 8;
@@ -20,6 +25,9 @@ const MIN_TASKS: u64 = 32;
 const MAX_TASK_STEPS: u64 = 24;
 
 /// The most branches whose mean costs a run of so many steps little accuracy.
+///
+/// At 70 pixels, the benchmark's 81 groceries reach 59.2 % with one branch and 51.5 with four. Its blood cells reach
+/// 87.0 with one branch and 87.2 with eight.
 pub(crate) fn affordable_branches(steps: u64, classes: usize) -> u64 {
     steps / MIN_STEPS.max(MIN_STEPS_PER_CLASS * classes as u64)
 }

@@ -1,5 +1,7 @@
 //! The runs that this machine has asked for, helped with, finished or withdrawn, in the order of their stamps.
 //!
+//! The catalogue is one JSON file under a lock, because it is small and several processes write it.
+//!
 //! Rule: a stamp exceeds all earlier ones, whatever the clock says. A catalogue that cannot be written stops no run,
 //! and a lost one is made again from the default stores.
 

@@ -1,5 +1,8 @@
 //! `--time`: turns a time budget into ordinary flags, from the measured speed of the machines.
 //!
+//! The forecast is that of `ffp2p sim`, with a safety margin. For a tuning, it also says when the first machine can
+//! leave.
+//!
 //! Rule: the choice is recorded, so that the same command resumes its run although the speeds have changed.
 
 mod cost;

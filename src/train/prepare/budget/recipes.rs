@@ -19,9 +19,14 @@ use crate::{
 };
 
 /// A long tuning has this many times the usual epochs.
+///
+/// Tuning DINOv2-base instead (140 pixels, 3 epochs) gains nothing on the groceries or CIFAR-10.
 const LONG_TUNING_FACTOR: u64 = 3;
 
 /// Doubled branches each need this many times the least steps. With just those, 16 lose 4 points against 8.
+///
+/// Three epochs on 2,200 images of CIFAR-10 at 56 pixels reach 73.9 % with eight branches, and 73.2 with a short first
+/// chapter. Sixteen branches with a short first chapter reach 69.2, but 76.3 in nine epochs. The standard error is 1.
 const STEP_MARGIN: u64 = 3;
 
 /// A choice and its forecast.

@@ -1,5 +1,8 @@
 //! A quick model that is not part of the run id, so that the tuning need not wait for it.
 //!
+//! The file of inputs is a line of JSON with the quick run's spec and the photos' groups, followed by all features. The
+//! run id does not cover the result's findings. Sets with more than 224 MiB of features are fitted before the run.
+//!
 //! Rule: the id names a file with all inputs of the fit. Every machine fits from that file, and so gets the same bytes.
 
 use bytes::Bytes;

@@ -59,6 +59,8 @@ impl Checkpoints {
 
     /// Whether a federated checkpoint replaces its rival. The smaller peer wins, then the smaller hash,
     /// so that the order of arrival does not matter.
+    ///
+    /// A checkpoint on which later work builds stays in any case.
     pub(crate) fn unseats(&self, checkpoint: &Checkpoint) -> bool {
         let Some(accepted) = self.at(checkpoint.shard, checkpoint.step) else { return false };
         let accepted = &accepted.checkpoint;

@@ -1,5 +1,7 @@
 //! Whether this peer audits, and which announced results it accepts.
 //!
+//! In placements without audits, results from peers without a lease are ignored.
+//!
 //! Rule: no announcement earns trust. A result of an unverified peer is accepted only if the peer holds
 //! its lease, and if this peer can recompute and undo it. Where that is impossible, the lease has to
 //! do. With audits switched off, every result is accepted.

@@ -1,5 +1,8 @@
 //! What witnesses say about the first results that they have recomputed, and which of them this peer believes.
 //!
+//! One believed witness clears a peer. Asking for two would cost an attacker only one more honest layer, and any
+//! missing attestation would break the chain.
+//!
 //! Rule: keys are free, so no number of witnesses proves anything. A witness is believed only if this peer has verified
 //! it, or if a believed witness attests it.
 

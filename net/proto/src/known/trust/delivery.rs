@@ -2,6 +2,8 @@
 //!
 //! The network may be at fault, so such a peer is not blamed. It is asked last, and if it keeps
 //! failing, its offers and leases are ignored for a pause that doubles each time.
+//!
+//! Nobody gives up a running branch for a change that is only announced.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,7 @@
 //! Detects owners that stall the work which all others wait for.
 //!
+//! A stalled owner's leases are ignored until it produces something new. Owners in federated runs have no time limit.
+//!
 //! Rule: renewing a lease does not restart an owner's time.
 
 use std::collections::BTreeMap;

@@ -5,6 +5,9 @@
 //! work that it has delivered. So a forgery is found at least as often as by the owner alone, unless the forger's accomplices
 //! do more than half of the other helpers' work.
 //!
+//! A piece of checks looks like any other piece, but no other helper takes it over. A checker is drawn in secret. After
+//! any lie the owner audits alone again, and the checks that had passed by then stand.
+//!
 //! Rule: only the owner's own result convicts a helper. A check that its checker leaves undone falls to the owner.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

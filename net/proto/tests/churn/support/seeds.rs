@@ -1,5 +1,8 @@
 //! Which seeds a test runs, what they draw, and how bounds are checked.
 //!
+//! Half of the random scenarios use the default audits. Bounds are loose: a run without faults may repeat 5 % of its
+//! work, for example.
+//!
 //! Rule: a scenario follows from its seed alone, so `SEED=n` replays fixed and fresh seeds alike.
 
 use ffp2p_proto::Placement;

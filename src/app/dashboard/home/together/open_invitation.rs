@@ -1,5 +1,8 @@
 //! An open invitation: its link, who has come, and what its machines are told.
 //!
+//! A run with members starts paused. It takes only seconds, so a host that began at once could vanish before anybody
+//! had the data.
+//!
 //! Rule: it is on disk only until the user ends the invitation, and counts only for a day.
 
 use std::{

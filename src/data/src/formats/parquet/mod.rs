@@ -1,4 +1,7 @@
 //! Parquet files, read as rows of text cells and as embedded photos.
+//!
+//! Two Skylake cores read, split and encode a million rows in 3.8 s from CSV. Parquet takes 0.90 of that time with
+//! Snappy and 0.93 with zstd, within 230 MB (`tests/lab/sizes.py`, medians of five runs).
 
 mod columns;
 mod cursor;

@@ -1,5 +1,8 @@
 //! Chooses the label column of a table, and the columns that only go with it.
 //!
+//! Position and content disagree if the words of a text do not predict the last column, while they predict another
+//! column or another column has a name like `sentiment`, and if last columns of 0 and 1 each follow the text.
+//!
 //! Rule: where the position of the columns and their content point to different labels, the table is refused.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,7 @@
 //! What a row is known by when its table is edited, sorted or saved in another format.
 //!
+//! Cells are hashed in the order of the columns' names, and a numeric date counts in any order of its parts.
+//!
 //! Rule: neither the label nor the order of the columns counts, and a number counts by its value.
 
 use super::{

@@ -2,6 +2,8 @@
 //!
 //! A small set is listed in full. Of a large one, only the training samples at the positions of test samples are.
 //!
+//! The record is in the spec, so that any machine makes the same split.
+//!
 //! Rule: a training sample is never reported as unseen, unless the record says that it has gaps.
 
 use std::collections::BTreeSet;

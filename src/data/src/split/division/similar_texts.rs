@@ -1,5 +1,7 @@
 //! Keeps equal and nearly equal texts on one side. MinHash (Broder 1997) finds them without comparing all pairs.
 //!
+//! Case, numbers and punctuation are ignored. Sentences that recur as categories form no groups.
+//!
 //! Rule: the groups do not depend on the order of the rows.
 
 use std::collections::BTreeSet;

@@ -1,5 +1,9 @@
 //! The stable hold-out: the position of a group decides its side.
 //!
+//! A subject's position is that of its name. Near copies take the position of the photo with the shortest name, and the
+//! first of those. A class gets at least one test group, unless its share is less than half a sample. It keeps at least
+//! half of its expected training samples, if the sizes of its groups allow.
+//!
 //! Rule: other samples matter only where chance gives a class far too few test samples, or far too many.
 
 use super::seen::{Identity, Position, threshold};

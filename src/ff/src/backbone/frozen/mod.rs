@@ -1,5 +1,9 @@
 //! A pretrained network with fixed weights, which turns photos into features.
 //!
+//! With integer products, weights have 8 bits and a scale for each filter or output. Activations have 7 bits, with a
+//! scale for each photo in a ResNet, and a scale and an offset for each token in a transformer. The first convolution,
+//! the embedding and attention stay in floats.
+//!
 //! Rule: it uses the ordered matrix product or exact sums of integers, so features are the same bytes wherever models are.
 
 pub(super) mod compact;

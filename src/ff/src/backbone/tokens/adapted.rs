@@ -1,4 +1,7 @@
 //! The forward and backward pass of a frozen linear module with its adapter. Only the adapter is in floats.
+//!
+//! An adapter is an update that starts at zero, and a bias. The frozen weights are quantized separately for the forward
+//! and the backward pass.
 
 use std::sync::OnceLock;
 

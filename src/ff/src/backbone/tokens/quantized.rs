@@ -5,6 +5,8 @@
 //!
 //! The class token differs little between photos, so rounding would drown its features. It therefore gets a second row
 //! in each product, which holds the rounding error of the first. For precise answers, every token gets one.
+//!
+//! The rotation gains more precision than 8-bit activations would, and those are slower on AVX2.
 
 use std::array;
 use std::iter::successors;

@@ -8,6 +8,9 @@
 //! The weights are scaled by rows, so that rounding reads them only once, and the large weights of the label slots do
 //! not coarsen the others. Those scales vary along the summed axis, and are therefore folded into the inputs.
 //!
+//! Dense layers use floats by default: a dense weight is used only a few hundred times in a step, so quantizing it pays
+//! only in wide layers.
+//!
 //! Rule: each sum is exact, and each scale comes from a whole row or column, so threads change no bit.
 
 use ffp2p_kernels::{COLUMNS, Factors, Kernel, Line, MAX_STEPS, Product, Steps, TERMS};

@@ -1,5 +1,7 @@
 //! The SIMD matrix product.
 //!
+//! Libraries promise no order of summation, and `gemm` chooses it by the size of the cache.
+//!
 //! Rule: the order of summation depends only on the inner dimension, not on the register width or
 //! the output's size. So a product may be split along its output, and only there.
 

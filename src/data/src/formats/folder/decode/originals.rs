@@ -1,4 +1,7 @@
 //! The photos of a set that has been read: from what the pass has kept, or else from their files.
+//!
+//! A file is read a second time if its set needs a rule for deep or transparent images, if the job needs an unexpected
+//! size, or if the copies would take too much of the disk.
 
 use super::{
     files::{FileBytes, Files, Work},

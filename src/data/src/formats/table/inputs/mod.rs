@@ -1,4 +1,6 @@
 //! Classifies columns as numbers, dates, categories, free text or unusable, and fits their inputs.
+//!
+//! Longer tables get more ramps.
 
 pub(super) mod free_text;
 pub(super) mod roles;
