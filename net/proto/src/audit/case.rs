@@ -198,15 +198,14 @@ impl Case {
             return false;
         }
 
-        let is_stalled = known.now().since(self.since) >= STALLED_MS || self.is_past(known);
-        // A chapter that this peer missed still yields the start of the next one.
-        let is_missed = known.checks_all() && self.is_past(known);
+        let has_waited = known.now().since(self.since) >= STALLED_MS;
         let is_due = self.is_refuted
             || self.claim.is_some()
             || self.leads_to.is_some()
             || self.announced.has_ends(self.shards(known))
-            || (self.has_due_suspects() && is_stalled)
-            || is_missed;
+            || (self.has_due_suspects() && (has_waited || self.is_past(known)))
+            // A chapter that this peer missed still yields the start of the next one.
+            || (known.checks_all() && self.is_past(known));
         is_due && self.has_starts(known)
     }
 

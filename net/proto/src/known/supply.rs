@@ -20,10 +20,9 @@ pub(crate) fn end_of_cover(runs: &[Range<u64>], from: u64) -> u64 {
 impl Known {
     /// The checkpoints that open chapters of a federated run read. Other data would not give the same ones again.
     pub(crate) fn irreplaceable_checkpoints(&self) -> impl Iterator<Item = &Entry> {
-        let all = self.plan.shards().flat_map(|shard| self.checkpoints.of(shard));
-        all.filter(|entry| {
-            self.plan.is_private() && entry.checkpoint.step >= self.start(entry.checkpoint.shard)
-        })
+        let shards = if self.plan.is_private() { self.plan.shard_count() } else { 0 };
+        let all = self.plan.shards().take(shards).flat_map(|shard| self.checkpoints.of(shard));
+        all.filter(|entry| entry.checkpoint.step >= self.start(entry.checkpoint.shard))
     }
 
     pub(crate) fn is_suspect(&self, shard: ShardId, peer: NodeId) -> bool {

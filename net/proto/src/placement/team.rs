@@ -117,9 +117,9 @@ pub(crate) fn is_training(known: &Known, id: NodeId) -> bool {
 pub(crate) fn has_trainers_to_spare(known: &Known) -> bool {
     const LARGE_TEAM: u64 = 8;
     let plan = known.plan();
-    let costs = Vec::from_iter(plan.model_shards().map(|shard| plan.cost(shard)));
-    let per_round = costs.iter().sum::<u64>().saturating_mul(plan.branches.into());
-    let busy = per_round / costs.into_iter().max().unwrap_or(0).max(1);
+    let costs = || plan.model_shards().map(|shard| plan.cost(shard));
+    let per_round = costs().sum::<u64>().saturating_mul(plan.branches.into());
+    let busy = per_round / costs().max().unwrap_or(0).max(1);
     let others = known.workers().filter(|(id, _)| is_training(known, *id));
     others.count() as u64 >= busy.max(LARGE_TEAM)
 }

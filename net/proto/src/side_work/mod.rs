@@ -53,8 +53,10 @@ impl TimeShare {
 
     /// Whether the piece takes turns with the training, because its peer trains on. A lone peer has no pauses at all.
     pub(crate) fn takes_turns(&self, known: &Known) -> bool {
-        let trains_on = !known.plan().is_by_chapter() || latest_task(known) > self.latest_task;
-        known.workers().next().is_none() || (self.is_long && trains_on)
+        if known.workers().next().is_none() {
+            return true;
+        }
+        self.is_long && (!known.plan().is_by_chapter() || latest_task(known) > self.latest_task)
     }
 }
 

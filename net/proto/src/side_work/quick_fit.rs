@@ -170,11 +170,14 @@ impl QuickFit {
 
         let mut offered = known.keepers().filter_map(|(_, member)| member.fit.result);
         let Some(held) = self.files.result.or_else(|| offered.next()) else { return };
-        let is_disputed = offered.any(|other| other != held);
-        let is_vouched =
-            self.makers.iter().any(|(id, made)| *made == Some(held) && known.is_verified(*id));
+        self.is_doubted |= offered.any(|other| other != held);
+
         let is_over = known.held_at(known.plan().steps).is_some() && !known.own().audits.is_open;
-        self.is_doubted |= is_disputed || (is_over && !is_vouched);
+        if is_over {
+            let is_vouched =
+                self.makers.iter().any(|(id, made)| *made == Some(held) && known.is_verified(*id));
+            self.is_doubted |= !is_vouched;
+        }
     }
 
     fn holders(&self, file: BlobRef, known: &Known) -> BTreeSet<NodeId> {
