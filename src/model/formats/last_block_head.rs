@@ -110,7 +110,7 @@ fn cached_photos(env: &Env, spec: &Spec) -> Option<Data> {
 
 /// A build without the network caches no data sets.
 #[cfg(not(feature = "net"))]
-fn cached_photos(_: &Spec) -> Option<Data> {
+fn cached_photos(_: &Env, _: &Spec) -> Option<Data> {
     None
 }
 

@@ -78,7 +78,11 @@ impl Node {
         let work = move |runtime: &Handle| {
             env.check()?;
             let launched = runtime.block_on(run_until_cancelled(&env, launch));
-            launched.map_err(JoinError::from).flatten().inspect_err(|_| wait_for_tasks(runtime))
+            launched.map_err(JoinError::from).flatten().map_err(|error| {
+                wait_for_tasks(runtime);
+                // Callers know a cancellation in one form, whichever stage has met it.
+                if error.is_cancelled() { NodeError::Cancelled.into() } else { error }
+            })
         };
         let node = threads.run(work).await??;
         Ok(Self { own_threads: Some(threads), ..node })
