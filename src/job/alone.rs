@@ -3,7 +3,7 @@
 use std::sync::{Arc, atomic::AtomicBool};
 
 use super::{
-    error::JobError,
+    JobError,
     options::Job,
     preparation::{Mode, PreparedJob},
 };

@@ -3,8 +3,6 @@
 //! Rule: the commands, the page and programs all start their runs here, so equal settings give one model.
 
 mod alone;
-mod checks;
-mod error;
 mod networks;
 mod options;
 mod preparation;
@@ -13,8 +11,45 @@ mod run;
 pub(crate) mod session;
 mod shared;
 
-pub(crate) use checks::check_out;
-pub use error::JobError;
+use crate::{
+    node::{JoinError, NodeError},
+    train::TrainError,
+};
+
 pub use options::Job;
-pub(crate) use preparation::{Mode, PreparedJob, invite_helpers};
+pub(crate) use preparation::{Mode, PreparedJob, check_out, invite_helpers};
 pub(crate) use run::prepare_with_best_weights;
+
+/// Why a [`Job`](crate::Job) gave no model. Messages name the flags of the program.
+///
+/// ```
+/// use ffp2p::{Event, Job, JobError};
+///
+/// let result = Job::new("no-such-folder").in_memory().train(|_: &Event| ());
+/// assert!(matches!(result, Err(JobError::Start(_))));
+/// ```
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum JobError {
+    /// The data, a setting, the pretrained network, the store or the network cannot be used.
+    #[error(transparent)]
+    Start(JoinError),
+    /// The training failed.
+    #[error(transparent)]
+    Train(TrainError),
+    /// Its [`JobControl`](crate::JobControl) or `ffp2p stop` has ended it.
+    #[error("{}", NodeError::Cancelled)]
+    Cancelled,
+}
+
+impl From<JoinError> for JobError {
+    fn from(error: JoinError) -> Self {
+        if error.is_cancelled() { Self::Cancelled } else { Self::Start(error) }
+    }
+}
+
+impl From<TrainError> for JobError {
+    fn from(error: TrainError) -> Self {
+        if matches!(error, TrainError::Interrupted) { Self::Cancelled } else { Self::Train(error) }
+    }
+}

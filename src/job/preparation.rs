@@ -1,26 +1,28 @@
 //! The steps of every job before its run: a place in the catalogue, the announcement, the stages, checks and notes.
 
-use std::{path::Path, sync::Arc, time::Instant};
+use std::{fmt::Display, path::Path, sync::Arc, time::Instant};
 
+use ffp2p_files::output_file;
 use ffp2p_proto::PieceLeases;
 
-use super::{checks::check_out, options::Job, run::prepare_run};
+use super::{options::Job, run::prepare_run};
 use crate::{
     env::Env,
     events::{EventSink, Note, NoteKind, Topic, notes::note},
-    model::Which,
+    model::{FileKind, Which, model_size},
     node::{
         Announcement, JoinError, Network,
         description::preparation::{announcement, sharing_announcement},
         features::PhotoOwner,
         joining::{backbone::NetworkSource, network::defaults::as_visitor},
     },
-    spec::Run,
+    spec::{Run, Spec},
     store::kept::{
         catalogue::{Catalogue, Scope, Ticket},
         opening::NONE,
     },
     system::{activity::Working, entropy::private_seed},
+    text::shown_path,
     train::{
         advice::report_recipe,
         config::{RunConfig, SpecArgsError},
@@ -148,6 +150,28 @@ impl Job {
         Ok(PreparedJob { config, run, name, scope, ticket, announcement })
     }
 
+    /// The part of [`check_out`] that needs no data.
+    fn check_format(&self) -> Result<(), JoinError> {
+        let Some((path, task)) = self.out.as_deref().zip(self.config.settings.typed_task()) else {
+            return Ok(());
+        };
+        FileKind::of(path).check_task(task).map_err(|error| unfit_out(path, error))
+    }
+
+    /// Refuses `--share-photos` and `--share-texts` where there is nothing for helpers to compute.
+    pub(crate) fn check_sharing(&self) -> Result<(), JoinError> {
+        let is_new_model = self.config.init.is_none() && !self.config.settings.is_federated();
+        if self.shares_photos && (self.config.data.is_none() || !is_new_model) {
+            let text = "--share-photos is for a new model of the photos that --data names, without --init or --placement federated; on the machines that help, type only `ffp2p join`";
+            return Err(JoinError::Input(text.to_owned()));
+        }
+        if self.shares_texts && (!self.config.has_table() || !is_new_model) {
+            let text = "--share-texts is for a new model of the table that --data names, without --init or --placement federated; on the machines that help, type only `ffp2p join`";
+            return Err(JoinError::Input(text.to_owned()));
+        }
+        Ok(())
+    }
+
     /// The budget of `--time`, which begins now. A tuning sends photos to peers, so it is chosen only if there are none, or they may have them.
     pub(crate) fn budget(&self, env: &Env, is_alone: bool) -> Option<Budget> {
         Some(Budget {
@@ -221,4 +245,22 @@ pub(crate) fn invite_helpers(
     note(sink, invitation.headline(Topic::Invite, format!("run {command} on other machines")));
     note(sink, exposure.with_kind(NoteKind::Exposure));
     PhotoOwner::new(env, PieceLeases::new(audit_percent, private_seed()))
+}
+
+/// Refuses an `--out` that could not hold the model.
+pub(crate) fn check_out(out: Option<&Path>, spec: &Spec, which: Which) -> Result<(), JoinError> {
+    let Some(path) = out else { return Ok(()) };
+    FileKind::of(path)
+        .check_with(spec, which == Which::Best && spec.is_averaged())
+        .map_err(|error| unfit_out(path, error))?;
+    output_file::check(path, model_size(spec)).map_err(|error| {
+        unfit_out(
+            path,
+            format!("{error}; name a file in a folder that has room and can be written"),
+        )
+    })
+}
+
+fn unfit_out(path: &Path, reason: impl Display) -> JoinError {
+    JoinError::Input(format!("--out {}: {reason}", shown_path(path)))
 }

@@ -49,7 +49,7 @@ pub(super) fn prepare_run(
     Ok((config, run))
 }
 
-/// These flags, with those that `--time` chooses.
+/// The flags of `config`, with those that `--time` chooses.
 fn fit_to_budget(
     env: &Env,
     config: &RunConfig,

@@ -1,7 +1,7 @@
 //! A job that a node trains, with all machines that join.
 
 use super::{
-    error::JobError,
+    JobError,
     options::Job,
     preparation::{Mode, PreparedJob},
 };

@@ -1,6 +1,5 @@
 //! The nodes of one `join`, from run to run. A `Follower` says which run is next, and a `Frontend` deals with the user.
 
-mod contributing;
 mod finished_elsewhere;
 mod frontend;
 mod records;
@@ -11,17 +10,18 @@ use std::{ops::ControlFlow, sync::Arc};
 
 use ffp2p_proto::{Config, phases::Lifecycle};
 
+use super::{Job, check_out};
 use crate::{
     env::Env,
     events::{
         EventSink, NoteKind,
         notes::{note, report_data},
     },
-    job::{Job, check_out},
     model::{FileKind, Which},
     node::{
         Departure, Finished, JoinError, Move, Network,
-        description::{aim, group_id},
+        description::{Invitation, aim, group_id},
+        invitation::{Invited, Member, folder_to_contribute},
         joining::{
             federated_tables::adopt_statistics,
             network::{defaults::as_visitor, endpoint::Online},
@@ -40,9 +40,10 @@ use crate::{
         prepare::fine_tuning::advice::exposure_note,
     },
 };
+use selected_run::{Loader, SelectedRun};
+
 pub(crate) use frontend::{Cause, Frontend, NodeFacts, Recall, SessionError};
 pub(crate) use selected_run::{Choice, Target};
-use selected_run::{Loader, SelectedRun};
 
 /// Whether the session goes on to another run, and with which sink.
 type Next = ControlFlow<(), Box<dyn EventSink>>;
@@ -384,5 +385,66 @@ impl<F: Frontend> Session<F> {
 
         let called = selected.name.clone().unwrap_or_else(|| id.short());
         note(sink, format!("joining run {called}, which has the same settings"));
+    }
+
+    /// Takes part in each training of an invitation that has this machine's photos.
+    fn contribute(
+        &mut self,
+        invitation: Invitation,
+        mut sink: Box<dyn EventSink>,
+    ) -> Result<(), F::Error> {
+        let host = invitation.host_name.clone();
+        let folder = folder_to_contribute(&self.given)?;
+        let connecting = Member::connect(
+            &self.env,
+            invitation,
+            self.network.clone(),
+            folder,
+            self.options.may_download,
+        );
+        let mut member = self.runtime.block_on(connecting)?;
+        self.follow_one_run();
+
+        let mut has_trained = false;
+        // Each node ends with its run, so that this machine is free for the next.
+        let is_once = std::mem::replace(&mut self.config.exit_when_done, true);
+        loop {
+            let Some(invited) = self.runtime.block_on(member.next_training(&mut *sink))? else {
+                if !is_once && self.runtime.block_on(member.rejoin(&mut *sink))? {
+                    continue;
+                }
+                break;
+            };
+            let Invited { run, name, network, given } = invited;
+            self.network = network.clone();
+            self.given = given;
+            let mut selected = SelectedRun::joined(run.into(), Some(name));
+            self.prepare(&selected, as_visitor(network), &mut *sink)?;
+
+            let ending = self.train(&mut selected, sink, Some(Box::pin(member.withdrawal())));
+            let is_withdrawn =
+                ending.as_ref().is_err_and(|error| F::cause(error) == Cause::Interrupted)
+                    && !self.frontend.was_stopped();
+            if !is_withdrawn && (ending.is_err() || is_once || self.frontend.was_stopped()) {
+                self.runtime.block_on(member.leave());
+                return ending.map(drop);
+            }
+
+            self.frontend.unwatch();
+            sink = self.frontend.sink()?;
+            has_trained |= !is_withdrawn;
+            if is_withdrawn {
+                note(&mut *sink, format!("{host} has stopped this training"));
+            }
+        }
+
+        self.runtime.block_on(member.leave());
+        let ended = format!("the invitation of {host} has ended");
+        if !has_trained {
+            let text = format!("{ended} before a training with this machine; ask for a new one");
+            return Err(JoinError::NoRun(text).into());
+        }
+        note(&mut *sink, ended);
+        Ok(())
     }
 }

@@ -10,7 +10,7 @@ use ffp2p_proto::Hash;
 
 use super::{
     budget::recipes::Plan,
-    fine_tuning::{baseline, late_fit, profile},
+    fine_tuning::{self, baseline, late_fit},
     forecast::{self, JobKind},
     framing::Probe,
     request::{DataRequest, Request},
@@ -260,7 +260,7 @@ impl<'a> Work<'a> for Compute<'a> {
     }
 
     fn freeze_weights(&mut self, tuning: Run, weights: &BackboneId) -> Result<Run, SpecArgsError> {
-        profile::freeze_weights(&self.session, tuning, weights)
+        fine_tuning::freeze_weights(&self.session, tuning, weights)
     }
 
     fn add_quick_model(

@@ -7,8 +7,8 @@ use super::{
     build,
     checks::check_resolution,
     estimate::{Estimate, Needs, downloads},
+    read_and_show,
     request::Request,
-    samples::read_and_show,
 };
 use crate::{
     backbone::{Fallback, download::Hub},

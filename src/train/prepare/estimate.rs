@@ -13,7 +13,7 @@ use ffp2p_proto::Hash;
 use super::{
     budget::recipes::Plan,
     checks::check_memory,
-    fine_tuning::{cost, late_fit, profile},
+    fine_tuning::{cost, late_fit, profiled_by},
     forecast,
     framing::Probe,
     request::{DataRequest, Request},
@@ -269,7 +269,7 @@ impl<'a> Work<'a> for Estimate<'a> {
 
     fn freeze_weights(&mut self, tuning: Run, weights: &BackboneId) -> Result<Run, SpecArgsError> {
         self.load(weights)?;
-        self.needs.frozen = Some(profile::profiled_by(weights));
+        self.needs.frozen = Some(profiled_by(weights));
         cost::forecast(self, &tuning, weights)?;
         Ok(tuning)
     }

@@ -24,7 +24,6 @@ mod journals;
 mod photos;
 mod request;
 mod run_files;
-mod samples;
 pub(crate) mod selection;
 mod session;
 mod standalone;
@@ -35,6 +34,15 @@ mod work;
 
 use std::path::Path;
 
+use super::config::SpecArgsError;
+use crate::{
+    backbone::{Team, resolve_for_text},
+    data::{Data, Turn},
+    events::Stage,
+    spec::Run,
+};
+use tables::Rows;
+
 pub(crate) use self::{
     changed_photos::{following_changes, surviving_changes},
     compute::{Compute, Networks},
@@ -42,12 +50,10 @@ pub(crate) use self::{
     forecast::USUAL_FEATURES,
     request::{DataRequest, Request},
     run_files::samples_of,
-    samples::read_and_show,
     standalone::read_for,
     unseen::{read_unseen, record_seen},
     work::Work,
 };
-use crate::{backbone::Team, data::Turn, events::Stage, spec::Run, train::config::SpecArgsError};
 
 /// Reads the data, makes every choice that the settings leave open, and returns a run that is ready to train.
 pub(crate) fn prepare(request: &Request<'_>, work: &mut Compute<'_>) -> Result<Run, SpecArgsError> {
@@ -87,7 +93,7 @@ fn build(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Run, SpecArgs
 
 /// A new model of a table's rows, and of the features of its free text.
 fn build_on_table(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Run, SpecArgsError> {
-    let rows = samples::read_table(request, work)?;
+    let rows = read_table(request, work)?;
     let data = tables::encode(request, work, rows)?;
     work.select(request.config.build_run(data)?, request.settings(), Stage::Train)
 }
@@ -144,4 +150,31 @@ fn build_continuation(
 
     let (run, settings) = continuing::inherit(request, initial.spec(), data)?;
     continuing::begin(work, initial, run, &settings)
+}
+
+/// Reads the files as they are before any network has seen them, and tells the user what they hold.
+pub(crate) fn read_and_show(
+    request: &Request<'_>,
+    work: &mut dyn Work<'_>,
+) -> Result<Data, SpecArgsError> {
+    let data = if request.tunes() {
+        tables::refuse_tuning(request, work)?;
+        work.read_previews(&request.data)?
+    } else if request.is_table() {
+        tables::read(request, work)?
+    } else {
+        photos::read(request, work)?
+    };
+
+    work.show(&data, request.needs_photo_network(&data));
+    checks::check_task(request, data.task())?;
+    Ok(data)
+}
+
+/// Reads and shows a table, and fetches the encoder for its free text.
+fn read_table(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Rows, SpecArgsError> {
+    let typed_encoder =
+        request.typed_network().map(|asked| resolve_for_text(work.env(), asked)).transpose()?;
+    let table = read_and_show(request, work)?;
+    tables::fetch_encoder(request, work, table, typed_encoder)
 }

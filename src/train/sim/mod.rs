@@ -4,7 +4,6 @@
 //! result is deterministic. It also shows a newcomer's effect, and which flags would let more machines help.
 
 mod ceiling;
-mod churn;
 mod cost_model;
 pub(super) mod job_time;
 mod link;
@@ -15,7 +14,7 @@ use std::rc::Rc;
 use ffp2p_proto::{
     Config, Role, RunPlan, SCORE_PARTS,
     seats::SPARE_WORKERS,
-    sim::{Failure, Fault, Forecast, Machine, Scenario, Shapes, When, World},
+    sim::{Failure, Fault, Forecast, Machine, Rng, Scenario, Shapes, When, World},
 };
 
 use crate::{
@@ -29,7 +28,6 @@ use ceiling::run_ceiling;
 pub use crate::compat::deprecated::Rehearsal;
 pub use ceiling::ceiling;
 pub(crate) use ceiling::{EFFICIENCY, likely_speed_up, seats, useful_machines};
-pub use churn::{Churn, MAX_PER_HOUR};
 pub use cost_model::CostModel;
 pub(crate) use job_time::{Start, WholeJob};
 pub(crate) use link::Medium;
@@ -514,8 +512,51 @@ fn longest_slow_streak(speeds: &[f64]) -> usize {
     speeds.split(|speed| *speed >= SLOW_SHARE).map(<[f64]>::len).max().unwrap_or(0)
 }
 
-#[cfg(test)]
-mod tests;
+/// The rate at which machines crash. Each machine has its own random stream, so adding one does not affect the others.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Churn {
+    /// Mean crashes per machine and hour of uptime.
+    pub per_hour: f64,
+}
+
+/// Shortest absence of a machine that crashed, ms: a restart.
+const SHORTEST_MS: u64 = 5_000;
+
+/// Longest absence of a machine that crashed, ms: its user has to notice.
+const LONGEST_MS: u64 = 60_000;
+
+/// Crashes of one machine per hour, at most.
+pub const MAX_PER_HOUR: f64 = 600.0;
+
+impl Churn {
+    /// The crashes and starts of `machines` machines in the first `seconds`, in order. A machine that
+    /// comes back has kept nothing, as without a store.
+    #[must_use]
+    fn schedule(self, seed: u64, machines: usize, seconds: f64) -> Vec<(When, Fault)> {
+        if self.per_hour <= 0.0 {
+            return Vec::new();
+        }
+
+        let mut faults = Vec::new();
+        for machine in 0..machines {
+            let rng = &mut Rng::new(seed, &format!("crashes {machine}"));
+            let mut now = 0;
+            loop {
+                // Uniform in (0, 1], so the logarithm is finite.
+                let draw = (1 + rng.below(1_000_000_000)) as f64 / 1e9;
+                now += (-libm::log(draw) * 3.6e6 / self.per_hour) as u64;
+                if now as f64 >= seconds * 1e3 {
+                    break;
+                }
+                faults.push((now, machine, Fault::Crash(machine)));
+                now += rng.between(SHORTEST_MS, LONGEST_MS);
+                faults.push((now, machine, Fault::Start { machine, disk: false }));
+            }
+        }
+        faults.sort_by_key(|&(at, machine, _)| (at, machine));
+        faults.into_iter().map(|(at, _, fault)| (When::At(at), fault)).collect()
+    }
+}
 
 #[cfg(test)]
 mod newcomer_tests {
@@ -558,5 +599,27 @@ mod newcomer_tests {
         assert_eq!(Newcomer::of(&forecast([].into_iter())), None);
         let early = Forecast { started_us: 5_000_000, ..forecast([100; 2_000].into_iter()) };
         assert_eq!(Newcomer::of(&early), None);
+    }
+}
+
+#[cfg(test)]
+mod tests;
+
+#[cfg(test)]
+mod churn_tests {
+    use super::*;
+
+    #[test]
+    fn machines_crash_as_often_as_asked() {
+        assert!(Churn::default().schedule(1, 9, 1e6).is_empty());
+        let faults = Churn { per_hour: 6.0 }.schedule(1, 10, 36_000.0);
+        let crashes = faults.iter().filter(|(_, fault)| matches!(fault, Fault::Crash(_))).count();
+        assert!((450..650).contains(&crashes), "{crashes}");
+        assert_eq!(faults, Churn { per_hour: 6.0 }.schedule(1, 10, 36_000.0));
+        let fewer = Churn { per_hour: 6.0 }.schedule(1, 1, 36_000.0);
+        assert!(
+            fewer.iter().all(|fault| faults.contains(fault)),
+            "a machine's crashes are its own"
+        );
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::profile::freeze_weights;
+use super::freeze_weights;
 use crate::{
     backbone::{FeaturesError, blob_of},
     cache::models::keep_model,

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     baseline::{do_without, epochs_for_margin, held_out_fold, not_kept, record, train, validate},
-    profile::freeze_weights,
+    freeze_weights,
 };
 use crate::{
     backbone::{Backbone, Team},

@@ -1,27 +1,28 @@
-//! The stages of `--tune`: its network, its photos, and its quick model.
+//! The stages of `--tune`: its network and frozen weights, its photos, and its quick model.
 
 pub(crate) mod advice;
 pub(super) mod baseline;
 pub(crate) mod cost;
 pub(crate) mod late_fit;
-pub(super) mod profile;
 
 use super::{
     checks::check_memory,
     photos,
     request::{DataRequest, Request},
     run_files::with_or_without_recorded_choices,
+    session::Session,
     work::Work,
 };
 use crate::{
-    backbone::{self, Fallback, FeaturesError, PhotoStorage},
+    backbone::{self, Backbone, Fallback, FeaturesError, PhotoStorage},
     data::{BackboneId, Data, Frame, Turn},
     env::Env,
     events::Stage,
     ff::Pretrained,
+    model::OodDetector,
     spec::{
-        Features, Problem, Run, Spec, SpecBuilder, SpecError, pretrained_of, resolution_of,
-        tuning_side,
+        Features, Problem, Run, Spec, SpecBuilder, SpecError, nearest_side, pretrained_of,
+        resolution_of, tuning_side,
     },
     train::config::SpecArgsError,
 };
@@ -195,4 +196,58 @@ pub(crate) fn features_beside(
 
     let id = backbone::framed(&weights, &settings, &images);
     work.features(&request.source, images, &id, Turn::First)
+}
+
+/// `weights`, at the side at which they profile photos.
+pub(super) fn profiled_by(weights: &BackboneId) -> BackboneId {
+    weights.weights().with_side(nearest_side(pretrained_of(weights), OodDetector::SIDE))
+}
+
+/// Completes the spec of a run with LoRA: names the frozen weights, loads them, and records what its photos are like.
+pub(super) fn freeze_weights(
+    session: &Session<'_>,
+    mut run: Run,
+    weights: &BackboneId,
+) -> Result<Run, SpecArgsError> {
+    let id = profiled_by(weights);
+    let detector = profile(session, &run, &id)?;
+    run.spec.edit(|extensions| {
+        extensions.frozen = Some(id);
+        extensions.ood_detector = detector.map(|detector| detector.to_text());
+    });
+
+    // The names of the classes may have taken the room.
+    if run.spec.is_too_long() {
+        run.spec.edit(|extensions| extensions.ood_detector = None);
+    }
+    if run.spec.is_too_long() {
+        return Err(SpecArgsError::Spec(SpecError {
+            setting: "data",
+            value: run.spec.data,
+            problem: Problem::ClassNames,
+        }));
+    }
+
+    backbone::attach_frozen(session.env, &run.spec)?;
+    Ok(run)
+}
+
+/// What the training photos are like; `None` if they are too few or private, or if the profile comes with the quick model.
+fn profile(
+    Session { env, progress, .. }: &Session<'_>,
+    run: &Run,
+    id: &BackboneId,
+) -> Result<Option<OodDetector>, FeaturesError> {
+    if run.spec.late_fit_inputs().is_some() {
+        return Ok(None);
+    }
+    progress.begin(Stage::Profile)?;
+    // Machines with private photos have to agree on a spec without comparing them.
+    if run.spec.run_plan().is_private() {
+        return Ok(None);
+    }
+
+    let watch = |done, of| progress.report(Stage::Profile, done, of);
+    let pool = env.pool();
+    Ok(OodDetector::of_photos(id, &*Backbone::cached_in(env, id)?, &run.data, &pool, &watch)?)
 }
