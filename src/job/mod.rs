@@ -20,7 +20,7 @@ pub use options::Job;
 pub(crate) use preparation::{Mode, PreparedJob, check_out, invite_helpers};
 pub(crate) use run::prepare_with_best_weights;
 
-/// Why a [`Job`](crate::Job) gave no model. Messages name the flags of the program.
+/// Why a [`Job`] gave no model. Messages name the flags of the program.
 ///
 /// ```
 /// use ffp2p::{Event, Job, JobError};
@@ -37,7 +37,7 @@ pub enum JobError {
     /// The training failed.
     #[error(transparent)]
     Train(TrainError),
-    /// Its [`JobControl`](crate::JobControl) or `ffp2p stop` has ended it.
+    /// A [`JobControl`](crate::JobControl) or `ffp2p stop` has ended the job.
     #[error("{}", NodeError::Cancelled)]
     Cancelled,
 }

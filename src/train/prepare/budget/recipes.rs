@@ -68,7 +68,7 @@ pub(crate) struct Choice {
 }
 
 impl Choice {
-    /// Its settings that `config` leaves open.
+    /// The chosen settings that `config` leaves open.
     pub(super) fn beyond(&self, config: &RunConfig) -> RunConfig {
         let typed = &config.settings;
         let mut chosen = RunConfig::default();
@@ -88,7 +88,7 @@ impl Choice {
         chosen
     }
 
-    /// Its settings that `config` leaves open, as flags for a message.
+    /// The chosen settings that `config` leaves open, as flags for a message.
     pub(super) fn describe(&self, config: &RunConfig) -> String {
         let flags = self.beyond(config).to_flags().join(" ");
         if flags.is_empty() { "the usual recipe".to_owned() } else { format!("`{flags}`") }
@@ -164,7 +164,7 @@ pub(super) struct Tuning {
 }
 
 impl Tuning {
-    /// Its spec, as far as the photos' number decides it.
+    /// The tuning's spec, as far as the photos' number decides it.
     pub(super) fn spec(&self, images: &Data) -> Option<Spec> {
         let frame = Frame::whole(self.network.frame().side());
         self.settings.build(&with_blank_photos(images, frame)).ok()
@@ -258,7 +258,7 @@ impl Recipe {
 pub(super) enum DefaultNetwork {
     Pair,
     Siglip,
-    /// It would be SigLIP, which cannot be had.
+    /// The default would be SigLIP, which cannot be had.
     Unavailable,
 }
 
