@@ -76,9 +76,10 @@ impl<'a> Cells<'a> {
 
     /// Whether it may be one label of a multilabel set: it has a name, and says yes or no wherever it says anything.
     pub(crate) fn is_label_flag(&self, column: usize) -> bool {
-        let is_open = |cell| is_missing(cell) || is_withheld(cell) || cell == "-1.0";
         !self.header[column].is_empty()
-            && self.column(column).all(|cell| flag(cell).is_some() || is_open(cell))
+            && self.column(column).all(|cell| {
+                flag(cell).is_some() || is_missing(cell) || is_withheld(cell) || cell == "-1.0"
+            })
             && self.column(column).any(|cell| flag(cell).is_some())
     }
 

@@ -141,8 +141,9 @@ impl Data {
 
     pub(crate) fn generated(train: u32, test: u32, seed: u64) -> Self {
         let shape = Shape::new([1, SIDE, SIDE], CLASSES, train, test);
-        let split = |is_test, count| Split::generated(Digits { seed, is_test }, count);
-        let data = Self::new("digits", shape, None, [split(false, train), split(true, test)]);
+        let splits = [(false, train), (true, test)]
+            .map(|(is_test, count)| Split::generated(Digits { seed, is_test }, count));
+        let data = Self::new("digits", shape, None, splits);
         data.content.id.get_or_init(|| format!("digits:{VERSION}:{train}+{test}:{seed}"));
         data
     }
@@ -673,8 +674,9 @@ impl Data {
             return originals.each_photo(samples, frame, each);
         }
         for batch in samples.chunks(BATCH) {
-            let photo = |at: usize| enlarged(self.shape().dims(), &self.sample(batch[at]), frame);
-            let photos = threads::map_on(threads, batch.len(), photo);
+            let photos = threads::map_on(threads, batch.len(), |at| {
+                enlarged(self.shape().dims(), &self.sample(batch[at]), frame)
+            });
             if self.check().is_err()
                 || !batch.iter().zip(photos).all(|(sample, photo)| each(*sample, photo))
             {

@@ -89,8 +89,13 @@ pub(super) fn read(splits: &[Split; 2], manifest: &Manifest, mut range: Range<u6
     let classes = manifest.shape().classes;
     let mut bytes = Vec::new();
     for split in splits {
-        let labels = |samples| split.label_bytes_of(samples, classes);
-        read_part(&mut range, split.count(), manifest.label_width(), labels, &mut bytes);
+        read_part(
+            &mut range,
+            split.count(),
+            manifest.label_width(),
+            |samples| split.label_bytes_of(samples, classes),
+            &mut bytes,
+        );
     }
 
     if let [Some(train), Some(test)] = splits.each_ref().map(Split::as_jpeg) {
@@ -125,12 +130,11 @@ pub(super) fn read(splits: &[Split; 2], manifest: &Manifest, mut range: Range<u6
 pub(super) fn hashed(manifest: &Manifest, splits: &[Split; 2]) -> Manifest {
     let splits = &splits.each_ref().map(Split::for_pass);
     let count = manifest.piece_count();
-    let hash = |number| {
-        blake3::hash(&read(splits, manifest, manifest.piece_range(number))).to_hex().to_string()
-    };
     let readers = count.div_ceil(PIECES_PER_READER).min(MAX_READERS);
     let readers = if memory::require((5 * PIECE * readers) as u64).is_ok() { readers } else { 1 };
-    manifest.clone().with_pieces(threads::map_on(readers, count, hash))
+    manifest.clone().with_pieces(threads::map_on(readers, count, |number| {
+        blake3::hash(&read(splits, manifest, manifest.piece_range(number))).to_hex().to_string()
+    }))
 }
 
 /// The samples of a store that holds the content of `manifest`. A sample gets its place once its pieces are verified.

@@ -131,11 +131,10 @@ const CIFAR_FILES: &[&str] = &["data_batch_1.bin", "data_batch_1", "cifar-10-bat
 
 /// A folder or an archive that no other format claims is assumed to hold images.
 pub(super) fn detect(path: &Path) -> Option<Source> {
-    let contains = |names: &[&str]| names.iter().any(|name| path.join(name).exists());
     let path = path.to_owned();
-    if contains(MNIST_FILES) {
+    if MNIST_FILES.iter().any(|name| path.join(name).exists()) {
         Some(Source::Mnist { dir: path })
-    } else if contains(CIFAR_FILES) {
+    } else if CIFAR_FILES.iter().any(|name| path.join(name).exists()) {
         Some(Source::Cifar10 { dir: path })
     } else if holds_arrays(&path) {
         Some(Source::Npz { file: path })

@@ -93,10 +93,11 @@ impl Class<'_> {
         };
 
         // A handheld camera moves, but most frames still resemble the previous one.
-        let resembles = |(at, back): &(usize, usize)| {
-            thumbnails[*at].distance(&thumbnails[at - back]) < median / NEARER_IN_SERIES
+        let pairs = |back| {
+            (back..images.len()).map(move |at| (at, back)).filter(|(at, back)| {
+                thumbnails[*at].distance(&thumbnails[at - back]) < median / NEARER_IN_SERIES
+            })
         };
-        let pairs = |back| (back..images.len()).map(move |at| (at, back)).filter(resembles);
         let in_order = pairs(1).count() * 2 <= images.len()
             || try_join(&mut sets, needs, |sets| {
                 for (at, back) in (1..=SERIES_REACH).flat_map(pairs) {

@@ -70,12 +70,11 @@ pub(super) fn find(
         return Ok(None);
     }
     let mut all = candidates(samples, names, columns);
-    let used = |subjects| Some(Subjects { are_used: true, ..subjects });
     let Some(asked) = &hints.group_by else {
         if let Some(at) =
             all.iter().position(|subjects| subjects.are_named && subjects.divide(samples, ENOUGH))
         {
-            return Ok(used(all.swap_remove(at)));
+            return Ok(Some(Subjects { are_used: true, ..all.swap_remove(at) }));
         }
         return Ok(all.into_iter().find(|subjects| {
             subjects.divide(samples, if subjects.are_named { SOME } else { ENOUGH })
@@ -88,7 +87,7 @@ pub(super) fn find(
         .position(|subjects| subjects.divide(samples, SOME))
         .or((!all.is_empty()).then_some(0))
     {
-        Some(at) => Ok(used(all.swap_remove(at))),
+        Some(at) => Ok(Some(Subjects { are_used: true, ..all.swap_remove(at) })),
         None => Err(format!(
             "--group-by {}: {}; name a column of a list, folder, name or none",
             shown(&asked.to_string()),

@@ -224,8 +224,9 @@ impl Shards {
             .collect();
         let root = self.root.clone();
         let unpack = move |positions: &[usize], each: &mut OnFile<'_>| {
-            let list = |position: &usize| lists.get(position.checked_sub(FIRST_LIST)?);
-            let Some(lists) = positions.iter().map(list).collect::<Option<Vec<_>>>() else {
+            let wanted =
+                positions.iter().map(|position| lists.get(position.checked_sub(FIRST_LIST)?));
+            let Some(lists) = wanted.collect::<Option<Vec<_>>>() else {
                 return self.read(positions, each);
             };
             lists.into_iter().enumerate().all(|(at, list)| each(at, Ok(list)));

@@ -37,9 +37,12 @@ const TELLING_BYTES: usize = 12;
 
 /// Whether a file that begins so is Parquet. Unlike text, that goes on with a control character.
 pub(crate) fn is_parquet(start: &[u8]) -> bool {
-    let is_binary = |byte: &u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();
     let rest = start.strip_prefix(MAGIC).or_else(|| start.strip_prefix(ENCRYPTED_MAGIC));
-    rest.is_some_and(|rest| rest.iter().take(TELLING_BYTES).any(is_binary))
+    rest.is_some_and(|rest| {
+        rest.iter()
+            .take(TELLING_BYTES)
+            .any(|byte| byte.is_ascii_control() && !byte.is_ascii_whitespace())
+    })
 }
 
 pub(crate) fn is_parquet_file(path: &Path) -> bool {
@@ -124,9 +127,12 @@ impl ParquetFile {
         let mut total = 0;
         let mut spare = Vec::new();
         for group in &self.groups {
-            let open = |leaf| cursor::open(&pass, group, leaf, batch);
-            let mut cursors: Vec<_> =
-                self.columns.cells.iter().map(|leaf| leaf.as_ref().map(open)).collect();
+            let mut cursors: Vec<_> = self
+                .columns
+                .cells
+                .iter()
+                .map(|leaf| Some(cursor::open(&pass, group, leaf.as_ref()?, batch)))
+                .collect();
             for row in rows.by_ref().take(group.rows) {
                 if !is_wanted(row) {
                     cursors.iter_mut().flatten().try_for_each(|cursor| cursor.bytes().map(drop))?;

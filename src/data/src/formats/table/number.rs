@@ -35,9 +35,12 @@ impl Numbers {
         let rows = table.samples.len();
         let columns = table.header.len();
         let groups = columns.div_ceil(GROUP);
-        let of_group = |at: usize| survey(table, at * GROUP..columns.min((at + 1) * GROUP));
-        let mut report = |at| watch(SPLIT + (NUMBERS_READ - SPLIT) * (at + 1) / groups, WHOLE);
-        let found = threads::try_map(groups, rows * columns, of_group, &mut report)?;
+        let found = threads::try_map(
+            groups,
+            rows * columns,
+            |at| survey(table, at * GROUP..columns.min((at + 1) * GROUP)),
+            &mut |at| watch(SPLIT + (NUMBERS_READ - SPLIT) * (at + 1) / groups, WHOLE),
+        )?;
         let (mut notations, values): (Vec<Notation>, Vec<_>) = found.into_iter().flatten().unzip();
         for column in &table.numeric {
             notations[*column].use_point();
@@ -65,13 +68,12 @@ impl Numbers {
         } else {
             &[]
         };
-        let of_column = |column: usize| {
+        threads::map(columns.len(), block.records.cell_count(), |column| {
             let notation = columns[column].notation.clone();
             let value =
                 |row: &usize| notation.read(block.records.cell(*row, column)).unwrap_or(f64::NAN);
             Self { values: kept.iter().map(value).collect(), notation }
-        };
-        threads::map(columns.len(), block.records.cell_count(), of_column)
+        })
     }
 
     /// The memory that reading so many takes.

@@ -155,12 +155,10 @@ impl Splitter<'_> {
             return None;
         }
 
-        let groups_with = |status| -> BTreeSet<usize> {
+        let [known, doubtful] = [Status::Seen, Status::Unknown].map(|status| -> BTreeSet<usize> {
             let found = samples.iter().filter(|sample| self.status(sample, seen) == status);
             found.map(|sample| self.related[sample.row]).collect()
-        };
-        let known = groups_with(Status::Seen);
-        let doubtful = groups_with(Status::Unknown);
+        });
         let before = samples.len();
         samples.retain(|sample| !known.contains(&self.related[sample.row]));
         let is_sure = |sample: &Sample<'_>| !doubtful.contains(&self.related[sample.row]);

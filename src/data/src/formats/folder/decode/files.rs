@@ -103,11 +103,10 @@ impl Files {
                 key_of(&[&Vec::from_iter(shards.paths().flat_map(state))]).to_le_bytes().to_vec()
             },
         );
-        let key = |row: usize| match &addresses[row] {
+        let states = map_on(threads, addresses.len(), |row| match &addresses[row] {
             Address::Path(path) => key_of(&[path.as_os_str().as_encoded_bytes(), &state(path)]),
             Address::Entry(position) => key_of(&[&position.to_le_bytes(), &of_archive]),
-        };
-        let states = map_on(threads, addresses.len(), key);
+        });
         Self { root: root.to_owned(), shards, addresses, states, behaviour, threads }
     }
 

@@ -49,14 +49,13 @@ pub(super) fn read(paths: &[Path], known: &[String]) -> Result<Labels, String> {
         classes.entry(folded(spelling)).or_insert(Class { spelling, images: 0 }).images += 1;
     }
 
-    let is_known = |name: &str| position(known, name).is_some();
-    classes.retain(|name, class| class.images > 1 || is_known(name));
+    classes.retain(|name, class| class.images > 1 || position(known, name).is_some());
     let class = |label: &Option<String>| Some(classes.get(&folded(label.as_ref()?))?.spelling);
     let total = training.clone().count();
     let labelled: usize = classes.values().map(|class| class.images).sum();
     let splits: BTreeSet<Split> = classes.keys().filter_map(|name| Split::of(name)).collect();
     let are_classes = (classes.len() > 1 && labelled >= MIN_AVERAGE * classes.len())
-        || (!classes.is_empty() && classes.keys().all(|name| is_known(name)));
+        || (!classes.is_empty() && classes.keys().all(|name| position(known, name).is_some()));
     let lacks_many = (total - labelled) * ONE_IN > total;
     let odd =
         if lacks_many { training.clone().find(|(_, label)| class(label).is_none()) } else { None };

@@ -512,16 +512,15 @@ fn judge_nesting(outer: &[Entry], inner: &[Entry]) -> Outer {
     }
 
     let stem = stem(&outer[0]);
-    let is_named = |list| stem.iter().any(|word| has_word(list, word));
     // As in `subject1/session1`.
     let inner_stems: BTreeSet<_> = inner.iter().map(self::stem).collect();
     let are_counted =
         inner_stems.len() == 1 && inner_stems.iter().flatten().any(|word| !has_word(CLASSES, word));
     let are_letters =
         stem.is_empty() && !outer.iter().any(|folder| name(folder).contains(char::is_numeric));
-    if is_named(PARTS) {
+    if stem.iter().any(|word| has_word(PARTS, word)) {
         Outer::Parts
-    } else if is_named(CLASSES) || are_counted || are_letters {
+    } else if stem.iter().any(|word| has_word(CLASSES, word)) || are_counted || are_letters {
         Outer::Classes
     } else {
         Outer::Unclear

@@ -116,14 +116,10 @@ impl Scale {
             return if are_fractions { Self::Doubtful } else { Self::AsWritten };
         }
 
-        let fitting = |scale: Self| {
+        let [as_hundredths, as_written] = [Self::Hundredths, Self::AsWritten].map(|scale| {
             numbers.clone().filter(|number| range.contains(&scale.apply(*number))).count()
-        };
-        if fitting(Self::Hundredths) > fitting(Self::AsWritten) {
-            Self::Hundredths
-        } else {
-            Self::AsWritten
-        }
+        });
+        if as_hundredths > as_written { Self::Hundredths } else { Self::AsWritten }
     }
 
     pub(in crate::formats::table) fn apply(self, number: f64) -> f64 {

@@ -60,18 +60,14 @@ impl Header {
 
     fn in_rows(records: &Records, separator: u8) -> Option<Self> {
         // Blank rows are no records, and either of the two may be blank.
-        let in_line = |offset: usize| {
+        let [types, flags] = [1, 2].map(|offset| {
             (1..records.count().min(3)).find(|row| records.line(*row) == records.line(0) + offset)
-        };
-        let types = in_line(1);
-        let flags = in_line(2);
-        let width = records.width(0);
-        let cells = |row: Option<usize>| -> Vec<&str> {
-            (0..width).map(|column| row.map_or("", |row| records.cell(row, column))).collect()
-        };
+        });
         let rows = 1 + types.iter().chain(&flags).count();
-        let types = cells(types);
-        let flags = cells(flags);
+        let width = records.width(0);
+        let [types, flags]: [Vec<&str>; 2] = [types, flags].map(|row| {
+            (0..width).map(|column| row.map_or("", |row| records.cell(row, column))).collect()
+        });
         let roles: Vec<Role> = flags.iter().map(|cell| role(cell)).collect::<Option<_>>()?;
         let has_words = flags.contains(&"class")
             || types.iter().any(|cell| ["continuous", "discrete"].contains(cell));

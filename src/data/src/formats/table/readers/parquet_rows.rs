@@ -65,14 +65,15 @@ pub(super) fn each_block<E: From<DataError>>(
     thread::scope(|scope| {
         let (sender, blocks) = mpsc::sync_channel(1);
         // There is no error if `each` has failed, and takes no more.
-        let mut send_full = move |records: &mut Records| {
-            if size_of(records).bytes() < block_bytes as u64 {
-                Ok(())
-            } else {
-                sender.send(take(records)).map_err(|_| None::<DataError>)
-            }
-        };
-        let decoder = scope.spawn(move || read(file, parquet, rows, &mut send_full));
+        let decoder = scope.spawn(move || {
+            read(file, parquet, rows, &mut move |records: &mut Records| {
+                if size_of(records).bytes() < block_bytes as u64 {
+                    Ok(())
+                } else {
+                    sender.send(take(records)).map_err(|_| None::<DataError>)
+                }
+            })
+        });
         blocks.into_iter().try_for_each(|records| each(table_of(parquet, records)))?;
         match decoder.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)) {
             Ok(rest) => each(table_of(parquet, rest)),
