@@ -281,14 +281,15 @@ impl Training<'_> {
     /// Trains a chapter, or what is left of it, until it is stopped; `done` follows the shards' steps.
     fn chapter(&mut self, chapter: u64, done: &mut [u64]) -> Result<Option<Vec<f64>>, Diverged> {
         let Self { sequential, pool, sink, rate, may_continue, .. } = self;
-        let mut go_on = |steps: &[u64]| {
-            done.copy_from_slice(steps);
-            if rate.elapsed() >= PROGRESS {
-                sink.on_event(&progress(steps, rate));
-            }
-            may_continue()
-        };
-        pool.inside(|| sequential.chapter_while(chapter, pool, &mut go_on))
+        pool.inside(|| {
+            sequential.chapter_while(chapter, pool, &mut |steps| {
+                done.copy_from_slice(steps);
+                if rate.elapsed() >= PROGRESS {
+                    sink.on_event(&progress(steps, rate));
+                }
+                may_continue()
+            })
+        })
     }
 
     fn score(&mut self, epoch: u64) {

@@ -164,13 +164,15 @@ pub(super) async fn keep_recording(
 
         if entry != before {
             let Entry { members, percent, .. } = entry.clone();
-            let change = move |recorded: &mut Entry| {
-                recorded.members = members;
-                recorded.percent = recorded.percent.max(percent);
-            };
             let env = env.clone();
             // A panic in the task has been logged.
-            let _ = spawn_blocking(move || Catalogue::of(&env).amend(&before, change)).await;
+            let _ = spawn_blocking(move || {
+                Catalogue::of(&env).amend(&before, |recorded| {
+                    recorded.members = members;
+                    recorded.percent = recorded.percent.max(percent);
+                });
+            })
+            .await;
         }
         if let Ok(Err(_)) = tokio::time::timeout(RECORD_INTERVAL, state.changed()).await {
             return;

@@ -5,7 +5,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ffi::OsString,
-    path::{Path, PathBuf},
+    path::Path,
     time::SystemTime,
 };
 
@@ -59,18 +59,16 @@ enum Change {
 
 impl Listing {
     fn of(folder: &Path) -> Self {
-        let with_state = |path: &PathBuf| {
-            let file = folder.join(path).metadata().ok()?;
-            Some((
-                path.as_os_str().to_owned(),
-                FileState { len: file.len(), modified: file.modified().ok() },
-            ))
-        };
         let paths = image_paths(folder).unwrap_or_default();
         let batches = Vec::from_iter(paths.chunks(BATCH));
         let pool = Pool::new(batches.len().clamp(1, MAX_THREADS));
-        let states =
-            pool.map(&batches, |batch| Vec::from_iter(batch.iter().filter_map(with_state)));
+        let states = pool.map(&batches, |batch| {
+            Vec::from_iter(batch.iter().filter_map(|path| {
+                let file = folder.join(path).metadata().ok()?;
+                let state = FileState { len: file.len(), modified: file.modified().ok() };
+                Some((path.as_os_str().to_owned(), state))
+            }))
+        });
         drop(paths);
         Self(states.into_iter().flatten().collect())
     }
@@ -208,6 +206,9 @@ mod tests {
     #[test]
     fn a_folder_that_never_settles_is_not_read_for_ever() {
         assert_eq!(readings(|| Ok(())), 2);
-        assert_eq!(readings(|| Err(FeaturesError::Changed(PathBuf::new()))), MAX_READINGS);
+        assert_eq!(
+            readings(|| Err(FeaturesError::Changed(std::path::PathBuf::new()))),
+            MAX_READINGS
+        );
     }
 }

@@ -177,22 +177,14 @@ impl<'a> Work<'a> for Compute<'a> {
         let session = &self.session;
         let mut report = session.progress.watch(Stage::Features)?;
         let mut revise = session.shared_stages.watch(&session.progress);
-        let mut watch = |done, of| {
+        let team = session.trusted_team();
+        backbone::extract_with(self.env(), images, Some(source), id, turn, team, &mut |done, of| {
             report(done, of)?;
             if session.team.is_some() {
                 revise(done, of);
             }
             Ok(())
-        };
-        backbone::extract_with(
-            self.env(),
-            images,
-            Some(source),
-            id,
-            turn,
-            session.trusted_team(),
-            &mut watch,
-        )
+        })
     }
 
     fn text_features(

@@ -51,13 +51,12 @@ fn judge_fold<E: From<SpecArgsError> + From<TrainError>>(
     let run = Spec::builder().check(data.part(learnt, 1)).map_err(SpecArgsError::Spec)?;
     let options = TrainOptions { threads: 1, ..TrainOptions::default() };
     let stop = Arc::clone(&options.stop);
-    let mut follow = |event: &Event| {
+    let model = train_in(env, &run, options, &mut |event: &Event| {
         if matches!(event, Event::Eval { .. }) && advance(1000 / run.spec.epochs as usize).is_err()
         {
             stop.store(true, Ordering::Relaxed);
         }
-    };
-    let model = train_in(env, &run, options, &mut follow);
+    });
     env.check().map_err(SpecArgsError::from)?;
     let model = model?;
 
@@ -106,19 +105,21 @@ impl CrossValidation {
         // The model may have met a held-out photo's series, or the photo itself in an earlier training.
         let data = if data.is_held_out() { data.with_all_for_training() } else { data.clone() };
         let grouped: Vec<_> = data.folds(FOLDS).collect();
-        let unlearnt = |fold: &Fold| {
-            &classes_among(&data, &fold.held_out) - &classes_among(&data, &fold.learnt)
-        };
-        let lonely: BTreeSet<Label> = grouped.iter().flat_map(unlearnt).collect();
+        let lonely: BTreeSet<Label> = grouped
+            .iter()
+            .flat_map(|fold| {
+                &classes_among(&data, &fold.held_out) - &classes_among(&data, &fold.learnt)
+            })
+            .collect();
         let labels = data.train_split().labels();
         if lonely.is_empty() || data.groups().len() < labels.len() {
             return Some(Self { data, folds: grouped, warning: None });
         }
         // A class that lies in one fold would be wrong throughout, so its photos are dealt out one by one.
-        let group = |at: usize| {
+        let groups = (0..labels.len()).map(|at| {
             if lonely.contains(&labels[at]) { u32::MAX - at as u32 } else { data.groups()[at] }
-        };
-        let folds = folds(labels, &Vec::from_iter((0..labels.len()).map(group)), FOLDS).collect();
+        });
+        let folds = folds(labels, &Vec::from_iter(groups), FOLDS).collect();
         let names: Vec<String> =
             lonely.iter().map(|label| data.names()[usize::from(*label)].clone()).collect();
         let warning = format!(

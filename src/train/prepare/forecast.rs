@@ -63,11 +63,13 @@ pub(super) fn while_decoding(
 
 /// The work for a photo's features.
 pub(super) fn macs(backbone: &BackboneId) -> f64 {
-    let of_network = |network: BackboneId| {
-        let cost = if has_imported_encoder(&network) { WIDE_LAYER_COST } else { 1.0 };
-        cost * photo_macs(&network) as f64
-    };
-    backbone.networks().map(of_network).sum()
+    backbone
+        .networks()
+        .map(|network| {
+            let cost = if has_imported_encoder(&network) { WIDE_LAYER_COST } else { 1.0 };
+            cost * photo_macs(&network) as f64
+        })
+        .sum()
 }
 
 pub(super) fn usual_seconds_per_photo(env: &Env, id: &BackboneId) -> f64 {

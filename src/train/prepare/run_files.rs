@@ -199,6 +199,8 @@ fn earlier_rules(spec: &Spec, source: &Source, found: Option<&Data>) -> Vec<Rule
     let has_changed =
         if is_table { may_be_split } else { found.is_none_or(Data::has_newer_layout) };
     let may_be_legacy = may_be_split && spec.form.may_be_legacy();
-    let may_differ = |rules: &Rules| if rules.is_legacy() { may_be_legacy } else { has_changed };
-    Rules::EARLIER.into_iter().filter(may_differ).collect()
+    Rules::EARLIER
+        .into_iter()
+        .filter(|rules| if rules.is_legacy() { may_be_legacy } else { has_changed })
+        .collect()
 }

@@ -77,11 +77,11 @@ impl JobParts {
     fn forecast(&self, own: f64, helpers: &[HelperSpeed]) -> WholeJob {
         let mut helpers = helpers.to_vec();
         helpers.sort_by(|a, b| a.seconds_per_photo.total_cmp(&b.seconds_per_photo));
-        let speed = |helper: &HelperSpeed| {
-            RELIABLE_SHARE * (own / helper.seconds_per_photo).min(MAX_RELATIVE_SPEED)
-        };
         let with = |team: &[HelperSpeed], link: f64| {
-            let speeds = [1.0].into_iter().chain(team.iter().map(speed)).collect();
+            let helpers = team.iter().map(|helper| {
+                RELIABLE_SHARE * (own / helper.seconds_per_photo).min(MAX_RELATIVE_SPEED)
+            });
+            let speeds = [1.0].into_iter().chain(helpers).collect();
             let room = Room { speeds, link, audit_percent: self.audit_percent };
             self.start.whole_job(&room, self.training(&room))
         };
@@ -126,14 +126,15 @@ impl JobParts {
 impl Costs<'_> {
     /// The helpers that have room for a candidate's photos and its network.
     pub(super) fn helpers_for(&self, candidate: &Candidate) -> Vec<HelperSpeed> {
-        let has_room = |helper: &HelperSpeed| {
-            candidate.tuning.as_ref().is_none_or(|Tuning { network, storage, .. }| {
+        let mut helpers = self.helpers.clone();
+        if let Some(Tuning { network, storage, .. }) = &candidate.tuning {
+            helpers.retain(|helper| {
                 let photos = storage.reserved_bytes(self.images, network.frame().side());
                 helper.disk_bytes.is_none_or(|room| photos < room)
                     && helper.memory_bytes.is_none_or(|room| least_for_tuning(network) < room)
-            })
-        };
-        self.helpers.iter().copied().filter(has_room).collect()
+            });
+        }
+        helpers
     }
 
     /// The recipe for these photos and these helpers; `None` if it does not suit them.
@@ -191,16 +192,16 @@ impl Costs<'_> {
         let uncached = uncached_share(env, self.images, backbone);
         let fit = if tuning.is_some() { self.quick_fit_seconds } else { self.fit_seconds };
         let fit = fit * feature_count(backbone) as f64 / feature_count(&self.reference) as f64;
-        let is_new = |network: &BackboneId| {
+        let new_networks = backbone.networks().filter(|network| {
             self.reference.networks().all(|known| known.hash() != network.hash())
-        };
+        });
 
         let start = Start {
             reading: self.reading_seconds,
             features: uncached * (photos + probed) * per_photo,
             feature_bytes: uncached * photos * feature_traffic(backbone),
             fit,
-            weights: backbone.networks().filter(is_new).map(|network| network.size() as f64).sum(),
+            weights: new_networks.map(|network| network.size() as f64).sum(),
             ..Start::default()
         };
         let mut parts = JobParts {

@@ -290,13 +290,12 @@ fn quick_accuracy(
 ) -> Result<f64, ComparisonError> {
     let run = quick_twin(env, config, tuned)?;
     let mut accuracy = 0.0;
-    let mut sink = |event: &Event| {
+    let options = TrainOptions { threads, ..TrainOptions::default() };
+    train_in(env, &run, options, &mut |event: &Event| {
         if let Event::Eval { softmax_accuracy, .. } = event {
             accuracy = *softmax_accuracy;
         }
-    };
-    let options = TrainOptions { threads, ..TrainOptions::default() };
-    train_in(env, &run, options, &mut sink)?;
+    })?;
     Ok(accuracy)
 }
 

@@ -304,13 +304,13 @@ pub(super) fn held_out_fold(data: &Data, is_averaged: bool) -> Option<Fold> {
     let wanted = labels.len().div_ceil(count);
     let sizes = class_sizes(labels.iter().copied());
 
-    let leaves_all_classes = |held_out: &[u32]| {
+    let suits = |Fold { held_out, .. }: &Fold| {
+        if !(wanted / 2..=2 * wanted).contains(&held_out.len()) {
+            return false;
+        }
+        // Every class keeps a photo.
         let taken = class_sizes(held_out.iter().map(|at| labels[*at as usize]));
         taken.iter().zip(&sizes).all(|(taken, size)| *taken == 0 || taken < size)
-    };
-    let suits = |fold: &Fold| {
-        (wanted / 2..=2 * wanted).contains(&fold.held_out.len())
-            && leaves_all_classes(&fold.held_out)
     };
 
     if let Some(grouped) = data.folds(count).take(MAX_CANDIDATES).find(suits) {

@@ -180,8 +180,9 @@ fn findings(
     let frozen = tuning.spec.frozen_weights().ok_or(TrialError::Failed)?;
     let network =
         Backbone::cached_in(env, frozen).unless_cancelled()?.map_err(|_| TrialError::Failed)?;
-    let report = |done, of| watch(Stage::Profile, done, of);
-    let detector = OodDetector::of_photos(frozen, &network, &tuning.data, pool, &report)?;
+    let detector = OodDetector::of_photos(frozen, &network, &tuning.data, pool, &|done, of| {
+        watch(Stage::Profile, done, of)
+    })?;
     tuning.data.check().map_err(|_| TrialError::Failed)?;
 
     let run = tuning.spec.run_id();

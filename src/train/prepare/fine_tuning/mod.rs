@@ -247,7 +247,9 @@ fn profile(
         return Ok(None);
     }
 
-    let watch = |done, of| progress.report(Stage::Profile, done, of);
     let pool = env.pool();
-    Ok(OodDetector::of_photos(id, &*Backbone::cached_in(env, id)?, &run.data, &pool, &watch)?)
+    let network = Backbone::cached_in(env, id)?;
+    Ok(OodDetector::of_photos(id, &network, &run.data, &pool, &|done, of| {
+        progress.report(Stage::Profile, done, of)
+    })?)
 }
