@@ -10,7 +10,7 @@ use ffp2p_proto::Hash;
 
 use super::{
     budget::recipes::Plan,
-    fine_tuning::{baseline, late_fit, profile},
+    fine_tuning::{self, baseline, late_fit},
     forecast::{self, JobKind},
     framing::Probe,
     request::{DataRequest, Request},
@@ -177,22 +177,14 @@ impl<'a> Work<'a> for Compute<'a> {
         let session = &self.session;
         let mut report = session.progress.watch(Stage::Features)?;
         let mut revise = session.shared_stages.watch(&session.progress);
-        let mut watch = |done, of| {
+        let team = session.trusted_team();
+        backbone::extract_with(self.env(), images, Some(source), id, turn, team, &mut |done, of| {
             report(done, of)?;
             if session.team.is_some() {
                 revise(done, of);
             }
             Ok(())
-        };
-        backbone::extract_with(
-            self.env(),
-            images,
-            Some(source),
-            id,
-            turn,
-            session.trusted_team(),
-            &mut watch,
-        )
+        })
     }
 
     fn text_features(
@@ -260,7 +252,7 @@ impl<'a> Work<'a> for Compute<'a> {
     }
 
     fn freeze_weights(&mut self, tuning: Run, weights: &BackboneId) -> Result<Run, SpecArgsError> {
-        profile::freeze_weights(&self.session, tuning, weights)
+        fine_tuning::freeze_weights(&self.session, tuning, weights)
     }
 
     fn add_quick_model(

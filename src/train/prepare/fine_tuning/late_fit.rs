@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     baseline::{do_without, epochs_for_margin, held_out_fold, not_kept, record, train, validate},
-    profile::freeze_weights,
+    freeze_weights,
 };
 use crate::{
     backbone::{Backbone, Team},
@@ -180,8 +180,9 @@ fn findings(
     let frozen = tuning.spec.frozen_weights().ok_or(TrialError::Failed)?;
     let network =
         Backbone::cached_in(env, frozen).unless_cancelled()?.map_err(|_| TrialError::Failed)?;
-    let report = |done, of| watch(Stage::Profile, done, of);
-    let detector = OodDetector::of_photos(frozen, &network, &tuning.data, pool, &report)?;
+    let detector = OodDetector::of_photos(frozen, &network, &tuning.data, pool, &|done, of| {
+        watch(Stage::Profile, done, of)
+    })?;
     tuning.data.check().map_err(|_| TrialError::Failed)?;
 
     let run = tuning.spec.run_id();
