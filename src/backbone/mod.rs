@@ -15,8 +15,6 @@
 //! # Ok::<_, Box<dyn std::error::Error>>(())
 //! ```
 
-#[cfg(feature = "net")]
-mod compact_file;
 mod default_choice;
 #[cfg(feature = "net")]
 pub(crate) mod download;
@@ -25,7 +23,6 @@ mod error;
 mod extraction;
 #[cfg(feature = "net")]
 pub(crate) mod feature_upload;
-mod frozen_weights;
 mod hub_file;
 mod loaded_networks;
 mod names;
@@ -36,8 +33,6 @@ mod text;
 mod weights;
 
 pub(crate) use self::{default_choice::likely_frames, loaded_networks::check_memory};
-#[cfg(feature = "net")]
-pub(crate) use compact_file::compact_file;
 pub(crate) use default_choice::{
     MIN_PHOTO_SIDE, MIN_SIGLIP_SIDE, NetworkChoice, PROJECT_SETTINGS, PixelCause,
     UPSCALED_RESOLUTION, backbone_for, causes_in_settings, framed, least_resolution, pixel_causes,
@@ -49,15 +44,15 @@ pub use extraction::extract;
 pub(crate) use extraction::forget_photos;
 pub(crate) use extraction::{
     extract_some, extract_test, extract_with,
-    extractor::{Extractor, HelperSpeed, PHOTO_BATCH, PieceFormat, TEXT_BATCH},
-    jpeg_input,
-    round::{Round, Task},
+    extractor::{
+        Extractor, HelperSpeed, PHOTO_BATCH, PieceFormat, TEXT_BATCH, decode_jpeg_input,
+        encode_jpeg_input,
+    },
     shared::{HelperCache, SharedWork},
-    team::Team,
+    team::{Round, Task, Team},
     texts::{EncodedTable, encode_texts},
     uncached_share,
 };
-pub(crate) use frozen_weights::attach_frozen;
 pub(crate) use hub_file::{HubFile, blob_of, compact_blob, initial_weights};
 pub(crate) use loaded_networks::feature_threads;
 pub(crate) use names::{
@@ -69,6 +64,9 @@ pub(crate) use text::{
     TextEncoder, default_text_encoder, encoding_seconds, is_unreadable, record as text_record,
 };
 pub use weights::Backbone;
+#[cfg(feature = "net")]
+pub(crate) use weights::compact_file;
 pub(crate) use weights::{
-    cached_file, manual_downloads, missing_networks, require_files, tensors_in, weights_file,
+    attach_frozen, cached_file, manual_downloads, missing_networks, require_files, tensors_in,
+    weights_file,
 };

@@ -5,7 +5,7 @@ use std::path::Path;
 use ffp2p_proto::Hash;
 
 use super::{
-    encoders::pins::pinned,
+    encoders::quantized_file::pinned,
     error::FeaturesError,
     hub_file::weights_with_hash,
     weights::{cached_file, import, missing_networks},

@@ -1,11 +1,15 @@
-//! The backbone's file: reading it, and finding it in the cache.
+//! The backbone's file: reading it, finding it in the cache, and its compact form.
 
 use std::{fmt::Display, fs::File, io::Read as _, path::Path, sync::Arc};
 
 use bytes::Bytes;
 use ffp2p_proto::BlobRef;
+#[cfg(feature = "net")]
+use ffp2p_proto::Hash;
 use safetensors::{Dtype, SafeTensors, tensor::TensorView};
 
+#[cfg(feature = "net")]
+use super::encoders::quantized_file::TensorWriter;
 use super::{
     encoders::{
         config::CONFIG,
@@ -23,7 +27,7 @@ use crate::{
     data::{BackboneId, PHOTO_SIDE, memory, rescaled},
     env::Env,
     ff::{Fidelity, FrozenNetwork, NumberFormat, Pretrained, ResNet, Tensor, Workers as _},
-    spec::{is_usable, origin_of, pretrained_of, text_description, weights_for},
+    spec::{Spec, is_usable, origin_of, pretrained_of, text_description, weights_for},
     system::pool::Pool,
     text::{megabytes, shown_path},
 };
@@ -401,5 +405,97 @@ fn what_to_copy(env: &Env, id: &BackboneId) -> String {
     match manual_downloads(env, id).pop() {
         Some((address, place)) => format!("{address} ({size}) to {place}"),
         None => format!("the file that --features named for the training ({size}) to {place}"),
+    }
+}
+
+/// Loads the frozen weights from the cache for this spec and all its clones, unless it has them or needs none.
+///
+/// Only a network with adapters needs them. Its spec names their file, and no checkpoint or model contains them.
+pub(crate) fn attach_frozen(env: &Env, spec: &Spec) -> Result<(), FeaturesError> {
+    let layers = &spec.network.layers;
+    let (Some(id), Some(pretrained), None) =
+        (spec.frozen_weights(), layers.pretrained(), layers.frozen())
+    else {
+        return Ok(());
+    };
+    let load = || {
+        let regrouped =
+            loaded_networks::find(env, id).and_then(|network| network.for_lora(pretrained));
+        regrouped.map_or_else(|| parse_cached(env, pretrained, id), Ok).map(Arc::new)
+    };
+    // Rounding and packing them takes longer than many photos.
+    layers.attach(env.loaded().frozen_weights.get_or_load(
+        (id.weights(), pretrained.tuning),
+        1,
+        load,
+    )?);
+    Ok(())
+}
+
+/// The quantized weights that peers send in place of a network's floats: from the cache, or made from the published file.
+///
+/// Rule: the file is used only if it has the hash that the network's description pins.
+#[cfg(feature = "net")]
+pub(crate) fn compact_file(env: &Env, id: &BackboneId) -> Option<Bytes> {
+    let blob = compact_blob(id)?;
+    models::kept_model(env, blob).or_else(|| {
+        let network = cached_network(env, id).ok()?;
+        let file = compact_of(&network, || cached_file(env, id))?;
+        (Hash::of(&file) == blob.hash).then(|| file.into())
+    })
+}
+
+#[cfg(feature = "net")]
+fn compact_of(
+    network: &FrozenNetwork,
+    published_file: impl Fn() -> Option<Bytes>,
+) -> Option<Vec<u8>> {
+    let published = if network.has_convolutions() {
+        tensors_in(network.pretrained(), &published_file()?).ok()?
+    } else {
+        Vec::new()
+    };
+    let mut writer = TensorWriter::default();
+    for tensor in network.compact(&published) {
+        writer.push(tensor);
+    }
+    writer.finish(None)
+}
+
+#[cfg(all(test, feature = "net"))]
+mod compact_file_tests {
+    use std::path::Path;
+
+    use super::*;
+
+    #[test]
+    #[ignore = "needs the published weights in FFP2P_WEIGHTS: run by .ci/run"]
+    fn the_published_weights_give_the_pinned_files_and_those_the_same_features() {
+        let folder = std::env::var("FFP2P_WEIGHTS").unwrap();
+        for (name, file) in [("resnet18-i8", "resnet18.tv_in1k"), ("dinov2", "dinov2.safetensors")]
+        {
+            let pretrained = Pretrained::named(name).unwrap();
+            let published = std::fs::read(Path::new(&folder).join(file)).unwrap();
+            let network = parse(pretrained, &published).unwrap();
+            let compact = compact_of(&network, || Some(published.clone().into())).unwrap();
+            if let Some(groups) =
+                pretrained.for_tuning().and_then(|groups| network.for_lora(groups))
+            {
+                let parsed = parse(groups.pretrained(), &published).unwrap();
+                assert!(groups.compact(&[]) == parsed.compact(&[]), "regrouping changes no weight");
+            }
+            let photo: Vec<u8> = (0..3 * 96 * 96_u32).map(|at| (at * at / 97) as u8).collect();
+            let features = |file: &[u8]| {
+                let network = parse(pretrained, file).unwrap();
+                [Fidelity::Fast, Fidelity::Precise]
+                    .map(|of| network.features_with(&[&photo], 96, of))
+            };
+            assert_eq!(features(&compact), features(&published));
+            let pinned = pretrained.compact.as_ref().unwrap();
+            assert_eq!(
+                (Hash::of(&compact).to_string().as_str(), compact.len() as u64),
+                (pinned.hash, pinned.size)
+            );
+        }
     }
 }

@@ -5,8 +5,6 @@
 pub(crate) mod answers;
 #[cfg(feature = "net")]
 pub(crate) mod decoded;
-#[cfg(feature = "net")]
-mod error;
 pub(crate) mod features;
 pub(crate) mod files;
 mod journal_folder;
@@ -20,6 +18,4 @@ pub(crate) mod seen;
 pub(crate) mod sets;
 
 #[cfg(feature = "net")]
-pub use error::SharingError;
-#[cfg(feature = "net")]
-pub use sets::{Cache, CachedSet};
+pub use sets::{Cache, CachedSet, SharingError};

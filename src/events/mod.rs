@@ -10,22 +10,24 @@ mod page_tests;
 mod parts;
 pub(crate) mod progress;
 mod rate;
-pub(crate) mod ready;
 pub(crate) mod report_parts;
 pub(crate) mod reports;
-#[cfg(test)]
-mod tests;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ff::{MetricValues, Metrics};
+use crate::{
+    data::kind_of,
+    ff::{MetricValues, Metrics},
+    spec::Spec,
+};
+use parts::is_false;
+
 pub(crate) use note::{Headline, Topic};
 #[doc(hidden)]
 pub use note::{Note, NoteKind};
-pub use parts::Stage;
-use parts::is_false;
 pub use parts::{
-    ClassSummary, ConfusedPair, Former, JobState, LinkTraffic, MachinePace, StageProgress, Stopped,
+    ClassSummary, ConfusedPair, Former, JobState, LinkTraffic, MachinePace, Stage, StageProgress,
+    Stopped,
 };
 pub(crate) use rate::{PROGRESS, StepRate, speed};
 
@@ -457,3 +459,29 @@ impl Event {
         serde_json::to_string(self).unwrap_or_default()
     }
 }
+
+/// The first events of a run. Without a network, `peer`, `name` and `listen` are empty.
+pub(crate) fn ready(spec: &Spec, peer: String, name: String, listen: Vec<String>) -> Vec<Event> {
+    let shards = spec.network.shards();
+    let mut events = vec![Event::Ready {
+        peer,
+        name,
+        run: spec.run_id().to_string(),
+        listen,
+        shards: shards.iter().map(|shard| (shard.layer, shard.index)).collect(),
+        steps: spec.network.steps,
+        chapter_steps: spec.chapter_steps,
+        data: format!("{}, {}", kind_of(&spec.data), spec.form),
+        layers: spec.network.layers.to_string(),
+        classes: spec.form.names(spec.network.classes),
+    }];
+    let plan = spec.run_plan();
+    if plan.extra_chapters() > 0 {
+        let ends = (1..=plan.extra_chapters()).map(|next| plan.chapter_start(next)).collect();
+        events.push(Event::ShortChapters { ends });
+    }
+    events
+}
+
+#[cfg(test)]
+mod tests;

@@ -20,7 +20,7 @@ use crate::{
         catalogue::{Catalogue, Scope, Ticket},
         opening::NONE,
     },
-    system::{activity::Working, entropy::private_seed},
+    system::{activity::Working, private_seed},
     train::{
         advice::report_recipe,
         config::{RunConfig, SpecArgsError},

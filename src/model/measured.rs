@@ -3,7 +3,7 @@
 use ffp2p_proto::Score;
 use ndarray::{Array2, Axis};
 
-use super::{judgement::probabilities, labels::MismatchError, tuning::weight::weighted_mean};
+use super::{labels::MismatchError, results::probabilities, tuning::weight::weighted_mean};
 use crate::{
     data::Data,
     events::Event,

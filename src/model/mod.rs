@@ -3,9 +3,7 @@
 mod error;
 mod export_hint;
 mod formats;
-mod from_checkpoints;
 mod initial_weights;
-mod judgement;
 mod labels;
 mod measured;
 mod prediction;
@@ -21,26 +19,25 @@ pub use error::ModelError;
 pub(crate) use export_hint::{how_to_export, quoted};
 pub use formats::Format;
 pub(crate) use formats::{FileKind, check_transformers_folder};
-pub(crate) use from_checkpoints::Stored;
 pub(crate) use initial_weights::{begin_like, begin_with, renew_start};
-pub(crate) use judgement::MAX_MISTAKES;
-pub use judgement::{Judgement, Mistake};
 pub use labels::MismatchError;
 pub(crate) use labels::{known_labels_in, unknown_labels};
 pub(crate) use measured::Measured;
 pub(crate) use prediction::{AnswerForm, OodDetector, RowAnswers, UNLIKE, bulk, outputs_in_words};
 pub use prediction::{Explanation, PredictError, PredictedLabel, Prediction, Predictor, Sorter};
 pub(crate) use provenance::{Trainers, trainers};
+pub(crate) use results::MAX_MISTAKES;
+pub use results::{Judgement, Mistake};
 pub(crate) use results::{LISTED_PAIRS, Results, WrongAnswer};
 pub use scoring::other_correct;
 pub(crate) use scoring::{baseline_metrics, eval_event, score, scored_samples, shares_last_score};
 pub use trained_network::Model;
+pub(crate) use trained_network::Stored;
 pub(crate) use trained_network::model_size;
 pub(crate) use tuning::{
     comparison::{Comparison, Which, leaves_choice_open},
     quick_file::{
-        LateFindings, QuickTrial, adopt_baseline, baseline_answers, baseline_file, baseline_names,
-        computed_baseline,
+        LateFindings, QuickTrial, RecordedProbabilities, adopt_baseline, baseline_answers,
+        baseline_file, baseline_names, computed_baseline,
     },
-    recorded::RecordedProbabilities,
 };

@@ -14,9 +14,8 @@ use super::{
     measured::{OutputRows, metrics_event, scored_count},
     results::Results,
     tuning::{
-        comparison::Comparison,
+        comparison::{Comparison, result_target},
         quick_file::{baseline_answers, quick_target, recorded_for_test},
-        validated::result_target,
         weight::mix_into,
     },
 };

@@ -15,11 +15,13 @@ use serde::Serialize;
 use tempfile::TempDir;
 
 use super::{
+    ProjectError,
     classes::{MAX_CLASSES, Mark, SPLITS, find},
     content::thumbnail_of,
-    error::{ProjectError, failed, refused},
+    failed,
     folder::Project,
     names::{class_name, class_of_folder, visible},
+    refused,
 };
 use crate::{
     data::{

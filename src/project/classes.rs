@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    error::ProjectError,
+    ProjectError,
     folder::now,
     names::{class_folder, class_name},
 };

@@ -13,10 +13,12 @@ use serde::Serialize;
 use zip::{CompressionMethod, ZipWriter, write::SimpleFileOptions};
 
 use super::{
+    ProjectError,
     classes::{Class, MARK, MAX_CLASSES, Mark, SPLITS, find},
-    error::{ProjectError, failed, refused},
+    failed,
     folder::{Project, Settings},
     names::{known, listed},
+    refused,
     undo::{Act, CONTENT, record},
 };
 use crate::{

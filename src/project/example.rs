@@ -3,7 +3,7 @@
 use std::{f32::consts::TAU, fs};
 
 use super::{
-    error::{ProjectError, failed},
+    ProjectError, failed,
     folder::{Project, Projects},
     names::numbered,
 };

@@ -16,8 +16,9 @@ use ffp2p_files::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    error::{ProjectError, failed, refused},
+    ProjectError, failed,
     names::{known, listed, numbered, unused},
+    refused,
 };
 use crate::{
     backbone::{NetworkChoice, pooled::Pooled},

@@ -4,7 +4,7 @@
 
 use std::{fs, path::Path};
 
-use super::error::{ProjectError, refused};
+use super::{ProjectError, refused};
 pub(super) use crate::system::file_names::{class_folder, class_of_folder, file_name};
 use crate::text::folded;
 

@@ -12,8 +12,9 @@ use std::{
 use ffp2p_files::atomic_file::replace_private;
 
 use super::{
-    error::{ProjectError, failed, refused},
+    ProjectError, failed,
     folder::{Inputs, Project, Settings},
+    refused,
 };
 use crate::{
     backbone::{

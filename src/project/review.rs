@@ -12,10 +12,7 @@ use ffp2p_files::atomic_file;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    error::{ProjectError, failed, refused},
-    folder::Project,
-    names::contributor_of,
-    trained::Trained,
+    ProjectError, failed, folder::Project, names::contributor_of, refused, trained::Trained,
 };
 use crate::{
     data::{Data, FileHash, folds},

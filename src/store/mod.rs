@@ -9,7 +9,6 @@ mod disk;
 pub(crate) mod disk_tests;
 mod error;
 mod files;
-mod guard;
 #[cfg(feature = "net")]
 pub(crate) mod kept;
 mod origin;
@@ -20,7 +19,7 @@ mod writer;
 pub use disk::Disk;
 pub use error::{Durability, StoreError};
 pub(crate) use files::{is_earlier_format, read_blob};
-pub(crate) use guard::Guard;
 pub(crate) use origin::{Origin, Untrained, other_version};
+pub(crate) use state_dir::Guard;
 pub use state_dir::{KeptRun, StateDir, StoreUser};
 pub(crate) use writer::Writer;

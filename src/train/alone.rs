@@ -14,7 +14,7 @@ use std::{
 use crate::{
     data::{BatchSizeError, LostSampleError},
     env::Env,
-    events::{Event, EventSink, PROGRESS, StepRate, Stopped, ready::ready},
+    events::{Event, EventSink, PROGRESS, StepRate, Stopped, ready},
     model::{Model, ModelError, Which, eval_event, how_to_export, score},
     spec::Run,
     store::{Disk, Durability, StoreError},

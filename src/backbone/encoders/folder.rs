@@ -5,8 +5,7 @@ use std::{fs::File, io::Seek as _, path::Path};
 use super::{
     config::{Config, MAX_JSON_BYTES},
     error::ImportError,
-    pins::{pin, pinned},
-    quantized_file::QuantizedFile,
+    quantized_file::{QuantizedFile, pin, pinned},
     tensor_index::{TensorIndex, WEIGHTS, read_range},
 };
 use crate::{

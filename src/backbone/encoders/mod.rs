@@ -6,7 +6,6 @@
 pub(super) mod config;
 pub(super) mod error;
 pub(super) mod folder;
-pub(super) mod pins;
 pub(super) mod quantized_file;
 pub(super) mod tensor_index;
 #[cfg(test)]

@@ -18,11 +18,11 @@ use super::{
 };
 use crate::{
     backbone::hub_file::blob_of,
-    cache::models::keep_model,
+    cache::models::{self, keep_model},
     data::BackboneId,
     env::Env,
     ff::{Encoder, Pretrained, Tensor, TextDescription, signed_bytes},
-    spec::{HubName, encoder_weights, pinned_encoders, text_weights},
+    spec::{HubName, encoder_weights, is_usable_extractor, pinned_encoders, text_weights},
 };
 
 const DESCRIPTION: &str = "ffp2p.encoder";
@@ -160,4 +160,22 @@ impl TensorWriter {
         let metadata = metadata.map(|(key, value)| HashMap::from([(key.to_owned(), value)]));
         safetensors::serialize(views.collect::<Option<Vec<_>>>()?, metadata).ok()
     }
+}
+
+fn record_name(source: &str) -> String {
+    format!("{}.json", blake3::hash(source.as_bytes()))
+}
+
+/// The weights that a name on the hub, or the content of a folder, has given before.
+///
+/// Rule: a name keeps its weights when its repository changes, so the same command goes on with the same run.
+pub(crate) fn pinned(env: &Env, source: &str) -> Option<BackboneId> {
+    serde_json::from_slice(&models::read_record(env, &record_name(source))?)
+        .ok()
+        .filter(is_usable_extractor)
+}
+
+pub(crate) fn pin(env: &Env, source: &str, id: &BackboneId) -> Result<(), ImportError> {
+    models::write_file(env, &record_name(source), serde_json::json!(id).to_string().as_bytes())
+        .map_err(ImportError::Cache)
 }

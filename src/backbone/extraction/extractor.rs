@@ -7,14 +7,13 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::jpeg_input;
 use crate::{
     backbone::{
         error::FeaturesError,
         text::{TextEncoder, record},
         weights::{Backbone, in_parts},
     },
-    data::{BackboneId, PHOTO_SIDE},
+    data::{BackboneId, Frame, PHOTO_SIDE, decode_jpeg_photo, encode_jpeg_photo},
     env::Env,
     ff::{Fidelity, Workers as _},
     spec::text_description,
@@ -76,7 +75,7 @@ pub(super) fn with_pixels<T>(
         return work(inputs);
     }
     let photos =
-        Vec::from_iter(inputs.iter().map(|file| jpeg_input::decode(file, id.frame().side())));
+        Vec::from_iter(inputs.iter().map(|file| decode_jpeg_input(file, id.frame().side())));
     work(&Vec::from_iter(photos.iter().map(Vec::as_slice)))
 }
 
@@ -233,10 +232,26 @@ impl Backbone {
     }
 }
 
+/// A downscaled photo as the JPEG file from which its features are computed, framed with its length.
+///
+/// Rule: a machine that works alone takes the same detour as a helper, so both compute the same features.
+pub(crate) fn encode_jpeg_input(photo: &[u8], side: usize) -> Vec<u8> {
+    record::from_bytes(&encode_jpeg_photo(photo, side).unwrap_or_default())
+}
+
+/// The record may come from a peer. Anything but a photo of this side is black.
+pub(crate) fn decode_jpeg_input(record: &[u8], side: usize) -> Vec<u8> {
+    decode_jpeg_photo(record::body(record), side)
+        .unwrap_or_else(|| vec![0; Frame::whole(side).values()])
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ff::{Key, Purpose};
+    use crate::{
+        data::{Tones, photo},
+        ff::{Key, Purpose},
+    };
 
     #[test]
     fn a_piece_of_jpeg_files_is_bounded_in_photos_and_in_bytes() {
@@ -246,12 +261,29 @@ mod tests {
         let mut stream = Key::new(1, Purpose::Data).stream();
         let noise = Vec::from_iter((0..3 * 224 * 224).map(|_| 255 * stream.below(2) as u8));
         for photo in [vec![7; noise.len()], noise] {
-            let input = jpeg_input::encode(&photo, 224);
+            let input = encode_jpeg_input(&photo, 224);
             let count = format.fitting(&[&input[..]; 9]).unwrap();
             assert!(count <= 8 && format.allows((count * input.len()) as u64));
             assert!(
                 format.is_full(&input.repeat(count)) && !format.is_full(&input.repeat(count - 1))
             );
+        }
+    }
+
+    #[test]
+    fn a_photo_survives_any_padding_and_other_bytes_are_black() {
+        let file = include_bytes!("../../../tests/data/wide.jpg");
+        for side in 96..104 {
+            let photo = photo(file, Tones::default(), Frame::whole(side)).unwrap();
+            let record = encode_jpeg_input(&photo, side);
+            let errors =
+                photo.iter().zip(decode_jpeg_input(&record, side)).map(|(a, b)| a.abs_diff(b));
+            assert!(errors.map(usize::from).sum::<usize>() < 3 * photo.len(), "{side}");
+            assert!(record.len() < photo.len() / 3);
+            for wrong in [&[][..], &record[..record.len() / 2], &encode_jpeg_input(&[9; 3 * 64], 8)]
+            {
+                assert_eq!(decode_jpeg_input(wrong, side), vec![0; photo.len()]);
+            }
         }
     }
 }

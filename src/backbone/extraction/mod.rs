@@ -4,9 +4,7 @@
 
 mod auditor;
 pub(super) mod extractor;
-pub(crate) mod jpeg_input;
 mod own_cache;
-pub(super) mod round;
 pub(super) mod shared;
 pub(super) mod team;
 pub(super) mod texts;
@@ -16,9 +14,8 @@ use std::{collections::BTreeMap, mem};
 use self::{
     extractor::Extractor,
     own_cache::OwnCache,
-    round::Round,
     shared::{HelperCache, SharedWork, keyed_rows},
-    team::Team,
+    team::{Round, Team},
 };
 use super::{error::FeaturesError, loaded_networks::feature_threads, weights::Backbone};
 use crate::{
@@ -424,7 +421,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
         let photos = self.pool.map(&batch, |(key, image)| {
             let mut input = prepare(image)?;
             if id.is_jpeg() {
-                input = jpeg_input::encode(&input, id.frame().side());
+                input = encode_jpeg_input(&input, id.frame().side());
             }
             Some((*key, input))
         });

@@ -17,8 +17,7 @@ use ffp2p_proto::{Claim, Hash, NodeId, PieceChecks, PieceLeases, Time};
 use super::{
     auditor::{Audit, Auditor, Compute},
     extractor::PieceFormat,
-    round::Round,
-    team::{Delivery, Piece, Tally, Team},
+    team::{Delivery, Piece, Round, Tally, Team},
 };
 use crate::{
     cache::{features::FeatureCache, files::scratch_store},

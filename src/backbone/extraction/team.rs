@@ -12,15 +12,14 @@ use std::{
 use bytes::Bytes;
 use ffp2p_proto::{BlobRef, Hash, NodeId, PieceChecks, PieceLeases};
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 
-use super::{
-    extractor::HelperSpeed,
-    round::{Round, Task},
-};
+use super::extractor::{HelperSpeed, PieceFormat};
 use crate::{
     backbone::missing_networks,
     data::{BackboneId, Data, FileHash},
     env::Env,
+    spec::feature_bytes,
 };
 
 /// Reduced photos or tokenized texts, one after the other, and their cache keys.
@@ -309,5 +308,64 @@ impl Team {
     /// Lets the helpers go.
     pub(crate) fn end(&self) {
         self.0.lock().has_ended = true;
+    }
+}
+
+/// What a team computes for each input, as an owner and its helpers name it.
+///
+/// Untagged, because released versions send a bare backbone.
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
+#[serde(untagged)]
+pub(crate) enum Task {
+    Features(BackboneId),
+    Answers { model: BlobRef, is_fast: bool },
+}
+
+impl Task {
+    pub(crate) fn backbone(&self) -> Option<&BackboneId> {
+        match self {
+            Self::Features(backbone) => Some(backbone),
+            Self::Answers { .. } => None,
+        }
+    }
+
+    pub(crate) fn results_noun(&self) -> &'static str {
+        match self {
+            Self::Features(_) => "features",
+            Self::Answers { .. } => "answers",
+        }
+    }
+}
+
+/// A task with its sizes, which each machine works out for itself.
+#[derive(Clone, Debug)]
+pub(crate) struct Round {
+    pub(crate) task: Task,
+    pub(crate) format: PieceFormat,
+    /// The bytes of the result for one input.
+    pub(crate) row_len: usize,
+}
+
+impl Round {
+    pub(crate) fn for_features(id: &BackboneId) -> Self {
+        Self {
+            task: Task::Features(id.clone()),
+            format: PieceFormat::new(id),
+            row_len: feature_bytes(id),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn features_are_named_as_released_versions_do() {
+        let backbone = BackboneId::torchvision().with_stages(64).beside(crate::spec::siglip());
+        let released = serde_json::to_string(&backbone).unwrap();
+        let task = Task::Features(backbone);
+        assert_eq!(serde_json::to_string(&task).unwrap(), released);
+        assert_eq!(serde_json::from_str::<Task>(&released).unwrap(), task);
     }
 }

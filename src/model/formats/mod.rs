@@ -1,9 +1,8 @@
 //! The file formats of a model.
 
 mod last_block_head;
-mod npz;
 mod onnx;
-mod safetensors;
+mod tensor_files;
 mod transformers;
 mod web_page;
 
@@ -11,9 +10,8 @@ use std::path::Path;
 
 pub(crate) use self::transformers::check_transformers_folder;
 pub(super) use self::{
-    npz::write_npz,
     onnx::{OnnxModel, to_onnx},
-    safetensors::{from_safetensors, write_safetensors},
+    tensor_files::{from_safetensors, write_npz, write_safetensors},
     transformers::{write_published, write_transformers},
     web_page::write_web_page,
 };

@@ -12,7 +12,7 @@ use std::{
 use ffp2p_files::output_file;
 use serde_json::{Value, json};
 
-use super::{last_block_head::LastBlockHead, safetensors::write_safetensors};
+use super::{last_block_head::LastBlockHead, tensor_files::write_safetensors};
 use crate::{
     data::Frame,
     env::Env,

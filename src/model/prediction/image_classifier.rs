@@ -6,7 +6,7 @@ use ndarray::Array2;
 
 use super::{PredictError, Prediction, image_reader::ImageReader};
 use crate::{
-    backbone::{FeaturesError, PieceFormat, jpeg_input, text_record},
+    backbone::{FeaturesError, PieceFormat, decode_jpeg_input, encode_jpeg_input, text_record},
     data::{BackboneId, Frame, ImageFlaw, Images, rescaled},
     env::Env,
     ff::Fidelity,
@@ -102,7 +102,7 @@ impl<M: Deref<Target = Model> + Sync> ImageClassifier<M> {
         let (image, is_inverted) = self.decode(file)?;
         if self.is_jpeg() {
             let photos = [image.pixels, image.for_quick].into_iter().zip(self.sides());
-            let files = photos.flat_map(|(photo, side)| jpeg_input::encode(&photo, side));
+            let files = photos.flat_map(|(photo, side)| encode_jpeg_input(&photo, side));
             return Ok(text_record::from_bytes(&Vec::from_iter(files)));
         }
         Ok([image.pixels, image.for_quick, vec![is_inverted.into()]].concat())
@@ -113,7 +113,7 @@ impl<M: Deref<Target = Model> + Sync> ImageClassifier<M> {
         if self.is_jpeg() {
             let mut files = text_record::split(text_record::body(input));
             let mut photos =
-                self.sides().map(|side| jpeg_input::decode(files.next().unwrap_or_default(), side));
+                self.sides().map(|side| decode_jpeg_input(files.next().unwrap_or_default(), side));
             let pixels = photos.next().unwrap_or_default();
             return (DecodedImage { pixels, for_quick: photos.next().unwrap_or_default() }, false);
         }

@@ -3,7 +3,6 @@
 pub(crate) mod classes;
 pub(crate) mod columns;
 pub(crate) mod confusion;
-pub(crate) mod errors;
 pub(crate) mod mistakes;
 pub(crate) mod plot;
 pub(crate) mod quality;

@@ -9,10 +9,9 @@ use crate::{
     env::Env,
     ff::{Answers, Evaluation, Metrics, Workers},
     model::{
-        judgement::Judgement,
         labels::{MismatchError, labels_in, values_in},
         measured::{Measured, OutputRows, scored_count},
-        results::Results,
+        results::{Judgement, Results},
         scoring::each_block,
         tuning::weight::mix_into,
     },

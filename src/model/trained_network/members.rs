@@ -15,7 +15,8 @@ use crate::{
     model::{
         scoring::blocks,
         tuning::{
-            comparison::Which, quick_file::recorded_for_test, recorded::RecordedProbabilities,
+            comparison::Which,
+            quick_file::{RecordedProbabilities, recorded_for_test},
             weight::weighted_mean,
         },
     },

@@ -15,13 +15,11 @@ use crate::{
         formats::write_safetensors,
         scoring::blocks,
         tuning::{
-            comparison::{Comparison, Which, tuned_trial},
+            comparison::{Comparison, Which, result_target, tuned_trial},
             quick_file::{
-                FINDINGS, LateFindings, TEST_ANSWERS, TEST_PROBABILITIES, VALIDATION_PROBABILITIES,
-                baseline_file, late_findings,
+                FINDINGS, LateFindings, RecordedProbabilities, TEST_ANSWERS, TEST_PROBABILITIES,
+                VALIDATION_PROBABILITIES, baseline_file, late_findings,
             },
-            recorded::RecordedProbabilities,
-            validated::result_target,
         },
     },
     spec::Spec,

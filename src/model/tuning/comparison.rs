@@ -1,21 +1,20 @@
 //! How much the tuned model and the quick one each count in a run's result.
 //!
-//! Rule: it follows from the quick model's trial and the top shard's last checkpoint, so all peers agree. No test photo takes part.
+//! Rule: it follows from the quick model's file and the top shard's last checkpoint, so all peers agree. No test photo takes part.
 
 use std::fmt;
 
 use ndarray::{Array2, Axis, Slice};
 
 use super::{
-    quick_file::{QuickTrial, quick_trial, recorded_for_validation},
-    validated,
-    weight::{Evidence, tuned_percent},
+    quick_file::{QuickTrial, quick_target, quick_trial, recorded_for_validation},
+    weight::{Evidence, least_squares_percent, tuned_percent, weighted_mean},
 };
 use crate::{
     data::{Label, counted, label},
     env::Env,
     events::{Note, Topic},
-    ff::{Answers, Fit, HeldOut, ShardState},
+    ff::{Answers, Fit, HeldOut, ShardState, Target, Validation},
     spec::Spec,
 };
 
@@ -62,7 +61,7 @@ impl Comparison {
         let baseline = spec.baseline()?;
         let photos = baseline.labels.len();
         if !spec.target().is_class() {
-            let tuned_percent = validated::tuned_percent(env, spec, top)?;
+            let tuned_percent = percent_by_error(env, spec, top)?;
             return Some(Self {
                 photos,
                 correct: None,
@@ -187,6 +186,58 @@ fn favours_tuned(gains: &[f64]) -> bool {
     // Without a difference between the models, each sign is as likely as the other, and this is the sum's deviation.
     let deviation = gains.iter().map(|gain| gain * gain).sum::<f64>().sqrt();
     sum > if gains.len() < MANY_HELD_OUT { deviation } else { -deviation }
+}
+
+/// The run's own network on the held-out samples of its last steps. For labels or a number, these samples decide the
+/// calibration and the weight of the tuned model.
+struct Calibrated {
+    target: Target,
+    held_out: Validation,
+}
+
+impl Calibrated {
+    /// Calibrates the run's target; `None` until `top` has answered all held-out samples.
+    fn new(spec: &Spec, top: &ShardState) -> Option<Self> {
+        let held_out = spec.network.validation(&top.statistics, spec.held_out().len())?;
+        let (target, _) = spec.target().calibrated(&held_out)?;
+        Some(Self { target, held_out })
+    }
+
+    fn outputs(&self) -> Array2<f32> {
+        self.held_out.outputs(&self.target)
+    }
+}
+
+fn quick_outputs(env: &Env, spec: &Spec) -> Option<Array2<f32>> {
+    Some(recorded_for_validation(env, spec)?.rows(&Vec::from_iter(0..spec.held_out().len() as u32)))
+}
+
+pub(super) fn percent_by_error(env: &Env, spec: &Spec, top: &ShardState) -> Option<u8> {
+    let tuned = Calibrated::new(spec, top)?;
+    Some(least_squares_percent(
+        &quick_outputs(env, spec)?,
+        &tuned.outputs(),
+        tuned.held_out.truth(),
+    ))
+}
+
+/// The target of a result in which the quick model counts this much.
+pub(in crate::model) fn result_target(
+    env: &Env,
+    spec: &Spec,
+    top: &ShardState,
+    quick_percent: u8,
+) -> Target {
+    let quick = quick_target(env, spec);
+    let found = match quick_percent {
+        0 => Calibrated::new(spec, top).map(|own| own.target),
+        100 => quick.clone(),
+        _ => Calibrated::new(spec, top).and_then(|own| {
+            let mean = weighted_mean(own.outputs(), &quick_outputs(env, spec)?, quick_percent);
+            Some(own.target.with_decision(&mean, own.held_out.truth()))
+        }),
+    };
+    found.unwrap_or_else(|| spec.target().clone()).or_interval_of(quick.as_ref())
 }
 
 #[cfg(test)]

@@ -2,6 +2,4 @@
 
 pub(super) mod comparison;
 pub(super) mod quick_file;
-pub(super) mod recorded;
-pub(super) mod validated;
 pub(super) mod weight;

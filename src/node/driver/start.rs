@@ -38,7 +38,7 @@ use crate::{
         checkpoint::{change_len, checkpoints_len},
     },
     store::{Disk, Guard},
-    system::{activity::Working, clock::now_ms, pool::Pool},
+    system::{activity::Working, now_ms, pool::Pool},
     train::{random_starts::RandomStarts, schedule::Schedule},
 };
 

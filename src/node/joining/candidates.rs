@@ -16,7 +16,7 @@ use crate::{
         catalogue::{Catalogue, Entry, Index, Pending, Role, Storage},
         choice::{is_meant, run_label},
     },
-    system::clock::now_ms,
+    system::now_ms,
     text::duration,
 };
 

@@ -35,7 +35,7 @@ use crate::{
             opening::OpenStore,
         },
     },
-    system::{control::JobControl, entropy::private_seed, naming::host_name},
+    system::{control::JobControl, naming::host_name, private_seed},
     train::config::{
         RunConfig,
         repeated::entry_for,

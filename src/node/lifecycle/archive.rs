@@ -36,7 +36,7 @@ use crate::{
         },
         quick_model,
     },
-    system::{activity::note_transfer, clock::now_ms},
+    system::{activity::note_transfer, now_ms},
 };
 
 /// The limit for the models that are in no store. The latest stays even if it is larger.

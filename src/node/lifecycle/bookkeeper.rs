@@ -24,7 +24,7 @@ use crate::{
             helped::HelpedRuns,
         },
     },
-    system::{activity::Working, clock::now_ms},
+    system::{activity::Working, now_ms},
 };
 
 const INTERVAL: Duration = Duration::from_millis(500);

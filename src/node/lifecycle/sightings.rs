@@ -27,7 +27,7 @@ use crate::{
         },
         quick_model,
     },
-    system::{clock::now_ms, entropy::private_seed, pool::Pool},
+    system::{now_ms, pool::Pool, private_seed},
     train::sim::useful_machines,
 };
 

@@ -24,7 +24,7 @@ use super::sharing::Fetched;
 use crate::{
     events::{
         Event, EventSink, Former, LinkTraffic, MachinePace, Note, NoteKind, StepRate, Stopped,
-        ready::ready,
+        ready,
     },
     ff::Objective,
     model::eval_event,

@@ -19,12 +19,14 @@ use ffp2p_files::atomic_file;
 use serde::{Deserialize, Serialize};
 
 use super::{
+    ProjectError,
     adding::MAX_PHOTOS,
     classes::{Mark, SPLITS},
     content::thumbnail_of,
-    error::{ProjectError, failed, refused},
+    failed,
     folder::{Project, now},
     names::{contributed_name, contributor_of, is_contributor_id, listed},
+    refused,
     undo::{Act, forget_files, record},
 };
 use crate::{

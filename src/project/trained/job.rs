@@ -14,15 +14,16 @@ use std::{
 use ffp2p_files::{atomic_file, create_private_folder};
 use serde::{Deserialize, Serialize};
 
-use super::examples::Examples;
+use super::Examples;
 use crate::{
     backbone::{Fallback, default_weights, pooled::is_features},
     env::Env,
     ff::Pretrained,
     model::Model,
     project::{
-        error::{ProjectError, failed, refused},
+        ProjectError, failed,
         folder::{Project, now},
+        refused,
         undo::forget_cached_models,
     },
     spec::{ADAPTER_BATCH_SIZE, Placement, Spec, pretrained_of, tuning_effort},

@@ -20,10 +20,12 @@ use ffp2p_proto::Hash;
 use serde::{Deserialize, Serialize};
 
 use super::{
+    ProjectError,
     classes::{MARK, Mark, SPLITS},
-    error::{ProjectError, failed, refused},
+    failed,
     folder::{Project, Projects, now},
     names::{listed, numbered},
+    refused,
 };
 use crate::{
     backbone,

@@ -5,10 +5,8 @@
 use std::ops::Range;
 
 use super::{
-    CheckpointError,
-    body::Body,
-    change::{change_body, change_head},
-    check_header, decode, decode_change, encode, encode_header, header,
+    CheckpointError, body::Body, change_body, change_head, check_header, decode, decode_change,
+    encode, encode_header, header,
 };
 use crate::ff::{Delta, Fault, NetworkSpec, RowFormat, RowKind, Shard};
 

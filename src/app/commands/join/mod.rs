@@ -21,7 +21,7 @@ use crate::{
     env::Env,
     job::session::{Session, SessionOptions},
     node::{Network, NodeError},
-    system::entropy::private_seed,
+    system::private_seed,
     train::{config::RunConfig, prepare::budget::Budget},
 };
 

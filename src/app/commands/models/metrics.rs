@@ -18,7 +18,7 @@ use crate::{
     model::{
         AnswerForm, Measured, Model,
         report::{
-            columns, errors,
+            columns,
             mistakes::{self, PhotoPaths},
             plot,
             quality::{Quality, metric_name, metric_value, percent},
@@ -94,7 +94,7 @@ pub(super) fn report(
         )?;
     }
     let Some(path) = &args.worst else { return Ok(()) };
-    let largest = errors::largest(measured, &form, data, &PhotoPaths::of(source));
+    let largest = mistakes::largest_errors(measured, &form, data, &PhotoPaths::of(source));
     let bytes = match has_extension(path, "csv") {
         true => mistakes::csv(&largest, data),
         false => mistakes::json(&largest),

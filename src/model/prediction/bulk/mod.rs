@@ -2,7 +2,6 @@
 //!
 //! Rule: an answer depends only on the model and the sample: not on its batch, its machine or the journal.
 
-mod answer;
 mod inference;
 mod session;
 mod sources;
@@ -10,8 +9,7 @@ mod sources;
 mod tests;
 
 pub(crate) use self::{
-    answer::{Answer, likeliest},
-    inference::Inference,
+    inference::{Answer, Inference, likeliest},
     session::{Count, PhotoSink, Session},
     sources::{PhotoSources, is_repeatable, read_photo},
 };

@@ -20,8 +20,7 @@ use ffp2p_proto::{BlobRef, Hash};
 use ndarray::{Array2, ArrayView1};
 
 use super::{
-    answer::Answer,
-    inference::Inference,
+    inference::{Answer, Inference},
     sources::{Entry, PhotoSources},
 };
 use crate::{

@@ -30,7 +30,7 @@ use crate::{
         Disk, Origin, StateDir,
         files::{lock_patiently, read_small},
     },
-    system::clock::{now_ms, unix_ms},
+    system::{now_ms, unix_ms},
 };
 
 pub(crate) use entry::{Command, Entry, Role, Scope, Storage};

@@ -16,7 +16,7 @@ use crate::{
         files::lock_patiently,
         kept::choice::{is_meant, run_label},
     },
-    system::clock::now_ms,
+    system::now_ms,
 };
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
