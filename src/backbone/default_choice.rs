@@ -151,12 +151,13 @@ impl NetworkChoice {
         if !photos.ends_with("photos") || !path.is_file() {
             return Self::Accurate;
         }
-        let read = || -> Option<Self> {
-            let file = BufReader::new(File::open(&path).ok()?.take(MAX_SETTINGS_BYTES));
-            let settings: serde_json::Value = serde_json::from_reader(file).ok()?;
-            Self::deserialize(settings.get("network")?).ok()
-        };
-        read().unwrap_or(Self::Fast)
+        Self::in_settings(&path).unwrap_or(Self::Fast)
+    }
+
+    fn in_settings(path: &Path) -> Option<Self> {
+        let file = BufReader::new(File::open(path).ok()?.take(MAX_SETTINGS_BYTES));
+        let settings: serde_json::Value = serde_json::from_reader(file).ok()?;
+        Self::deserialize(settings.get("network")?).ok()
     }
 }
 

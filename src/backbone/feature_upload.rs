@@ -153,15 +153,16 @@ impl Listing {
             }
         });
         // A folder may still be waiting for its first photo.
-        let is_empty = || {
+        if let Err(error) = visited {
             let mut count = 0;
             let listed = images_below(folder, &mut |_, _| count += 1);
-            folder.is_dir() && listed.is_some_and(|result| result.is_ok()) && count == 0
-        };
-        match visited {
-            Err(error) if !is_empty() => Err(error.into()),
-            _ => Ok(all),
+            let is_empty =
+                folder.is_dir() && listed.is_some_and(|result| result.is_ok()) && count == 0;
+            if !is_empty {
+                return Err(error.into());
+            }
         }
+        Ok(all)
     }
 
     fn remarks(&self, names: &[String]) -> Vec<String> {

@@ -38,10 +38,13 @@ impl HubFile {
 
     /// What the user is told before a download.
     pub(crate) fn describe(files: &[Self]) -> String {
-        let describe = |Self { title, repository, licence, blob, .. }: &Self| {
-            format!("{title} ({repository}, {}, {licence} licence)", megabytes(blob.size))
-        };
-        files.iter().map(describe).collect::<Vec<_>>().join(" and ")
+        files
+            .iter()
+            .map(|Self { title, repository, licence, blob, .. }: &Self| {
+                format!("{title} ({repository}, {}, {licence} licence)", megabytes(blob.size))
+            })
+            .collect::<Vec<_>>()
+            .join(" and ")
     }
 
     /// The file's address on the hub or on a mirror.

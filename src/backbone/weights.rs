@@ -85,8 +85,10 @@ impl Backbone {
         let mut networks = Vec::new();
         for network in weights.networks() {
             // The advice has to name every file that is missing.
-            let explain = |error| require_files(env, &weights).err().unwrap_or(error);
-            networks.push(cached_network(env, &network).map_err(explain)?);
+            networks.push(
+                cached_network(env, &network)
+                    .map_err(|error| require_files(env, &weights).err().unwrap_or(error))?,
+            );
         }
         let resnet = networks.iter().find_map(|network| ResNet::of(network));
         Ok(Self { id: weights, networks, resnet })
@@ -192,21 +194,9 @@ fn import_file(env: &Env, path: &Path) -> Result<BackboneId, String> {
     memory::require(3 * length).map_err(|error| error.to_string())?;
 
     let mut bytes = Vec::new();
-    let unreadable = |error: std::io::Error| {
-        let error = if error.kind() != std::io::ErrorKind::NotFound {
-            error.to_string()
-        } else if path.to_string_lossy().contains('+') {
-            "at most two networks go side by side".to_owned()
-        } else {
-            "no network, file or folder has this name".to_owned()
-        };
-        let names =
-            Vec::from_iter(Pretrained::ALL.iter().map(|pretrained| pretrained.name)).join(", ");
-        let others = "none, a repository with its owner such as facebook/dinov2-base";
-        format!("{error}; write {names}, {others}, or the path of a folder or a safetensors file")
-    };
-    let file = File::open(path).map_err(unreadable)?;
-    file.take(length.max(BackboneId::MAX_BYTES)).read_to_end(&mut bytes).map_err(unreadable)?;
+    File::open(path)
+        .and_then(|file| file.take(length.max(BackboneId::MAX_BYTES)).read_to_end(&mut bytes))
+        .map_err(|error| unreadable(path, &error))?;
 
     let id = match description_in(&bytes) {
         Some(encoder) => id_of(&bytes, encoder, None),
@@ -219,6 +209,20 @@ fn import_file(env: &Env, path: &Path) -> Result<BackboneId, String> {
     models::keep_model(env, blob_of(&id), &bytes)
         .map_err(|error| ImportError::Cache(error).to_string())?;
     Ok(id)
+}
+
+/// Why a backbone's file cannot be read, and what to write instead.
+fn unreadable(path: &Path, error: &std::io::Error) -> String {
+    let error = if error.kind() != std::io::ErrorKind::NotFound {
+        error.to_string()
+    } else if path.to_string_lossy().contains('+') {
+        "at most two networks go side by side".to_owned()
+    } else {
+        "no network, file or folder has this name".to_owned()
+    };
+    let names = Vec::from_iter(Pretrained::ALL.iter().map(|pretrained| pretrained.name)).join(", ");
+    let others = "none, a repository with its owner such as facebook/dinov2-base";
+    format!("{error}; write {names}, {others}, or the path of a folder or a safetensors file")
 }
 
 /// One network, from memory or else from the user's cache.
@@ -260,9 +264,10 @@ pub(super) fn parse(pretrained: Pretrained, bytes: &[u8]) -> Result<FrozenNetwor
     }
     let file =
         SafeTensors::deserialize(bytes).map_err(|error| not_weights_for(pretrained, &error))?;
-    let mut source = |name: &str| decode(name, &file.tensor(name).ok()?);
-    FrozenNetwork::from_source(pretrained, &pretrained.channels(), &mut source)
-        .map_err(|error| not_weights_for(pretrained, &error))
+    FrozenNetwork::from_source(pretrained, &pretrained.channels(), &mut |name: &str| {
+        decode(name, &file.tensor(name).ok()?)
+    })
+    .map_err(|error| not_weights_for(pretrained, &error))
 }
 
 /// The floats and the signed bytes of a file. Batch normalisation also stores a long integer, which nothing needs.
@@ -418,17 +423,14 @@ pub(crate) fn attach_frozen(env: &Env, spec: &Spec) -> Result<(), FeaturesError>
     else {
         return Ok(());
     };
-    let load = || {
-        let regrouped =
-            loaded_networks::find(env, id).and_then(|network| network.for_lora(pretrained));
-        regrouped.map_or_else(|| parse_cached(env, pretrained, id), Ok).map(Arc::new)
-    };
     // Rounding and packing them takes longer than many photos.
-    layers.attach(env.loaded().frozen_weights.get_or_load(
-        (id.weights(), pretrained.tuning),
-        1,
-        load,
-    )?);
+    let frozen =
+        env.loaded().frozen_weights.get_or_load((id.weights(), pretrained.tuning), 1, || {
+            let regrouped =
+                loaded_networks::find(env, id).and_then(|network| network.for_lora(pretrained));
+            regrouped.map_or_else(|| parse_cached(env, pretrained, id), Ok).map(Arc::new)
+        })?;
+    layers.attach(frozen);
     Ok(())
 }
 

@@ -55,10 +55,11 @@ impl<'a> DecodedSet<'a> {
 
     /// Caches a set if the disk has room, and returns that copy.
     pub(crate) fn save(&self, data: &Data, is_needed: impl Fn(&str) -> bool) -> Option<Data> {
-        let has_room = |bytes| self.cache.has(data.id()) || bytes <= disk_room(self.cache.path());
-        let manifest = data
-            .manifest()
-            .filter(|manifest| data.shape().train > 0 && has_room(manifest.content_len()))?;
+        let manifest = data.manifest().filter(|manifest| {
+            data.shape().train > 0
+                && (self.cache.has(data.id())
+                    || manifest.content_len() <= disk_room(self.cache.path()))
+        })?;
         let copy = match self.cache.begin(data.id(), manifest.clone()).ok()? {
             Opened::Complete(copy) => *copy,
             Opened::Partial(mut partial) => {

@@ -141,10 +141,10 @@ impl FeatureCache {
         backbone: &BackboneId,
         keys: &BTreeMap<FileHash, T>,
     ) -> usize {
-        let count = |(network, origin): (BackboneId, String)| {
+        let counts = Self::origins(backbone).map(|(network, origin)| {
             Some(Self::if_present(env, &network, &origin)?.look_up(keys).len())
-        };
-        Self::origins(backbone).map(count).min().flatten().unwrap_or(0)
+        });
+        counts.min().flatten().unwrap_or(0)
     }
 
     fn origins(backbone: &BackboneId) -> impl Iterator<Item = (BackboneId, String)> {
@@ -362,28 +362,34 @@ pub(crate) const KEY_START: usize = 16;
 /// Overwrites the records whose keys start with these, for every backbone. Records never move, so this needs no lock.
 #[cfg(feature = "net")]
 pub(crate) fn erase(env: &Env, keys: &std::collections::BTreeSet<[u8; KEY_START]>) {
-    let erase = |path: &Path, len: usize| -> io::Result<()> {
-        let mut file = File::options().write(true).open(path)?;
-        let mut records = BufReader::new(File::open(path)?);
-        let mut record = vec![0; len];
-        for at in (0..MAX_RECORDS).map(|record| record * len as u64) {
-            records.read_exact(&mut record)?;
-            if record.first_chunk().is_some_and(|start| keys.contains(start)) {
-                file.seek(SeekFrom::Start(at))?;
-                file.write_all(&vec![0; len])?;
-                // The other records are erased even if this fails.
-                drop(clear_index(path));
-            }
-        }
-        Ok(())
-    };
     let sets = data_folder(env).and_then(std::fs::read_dir).into_iter().flatten().flatten();
     for set in sets {
         if let Some(features) = features_in(&set.file_name().to_string_lossy()) {
             // The end of the file is an error too.
-            drop(erase(&set.path().join(CONTENT), record_len(features)));
+            drop(erase_in(&set.path().join(CONTENT), record_len(features), keys));
         }
     }
+}
+
+#[cfg(feature = "net")]
+fn erase_in(
+    path: &Path,
+    len: usize,
+    keys: &std::collections::BTreeSet<[u8; KEY_START]>,
+) -> io::Result<()> {
+    let mut file = File::options().write(true).open(path)?;
+    let mut records = BufReader::new(File::open(path)?);
+    let mut record = vec![0; len];
+    for at in (0..MAX_RECORDS).map(|record| record * len as u64) {
+        records.read_exact(&mut record)?;
+        if record.first_chunk().is_some_and(|start| keys.contains(start)) {
+            file.seek(SeekFrom::Start(at))?;
+            file.write_all(&vec![0; len])?;
+            // The other records are erased even if this fails.
+            drop(clear_index(path));
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -30,13 +30,13 @@ impl JournalFolder {
 
     pub(super) fn all(env: &Env, prefix: &'static str) -> Vec<Self> {
         let entries = data_folder(env).and_then(fs::read_dir).into_iter().flatten().flatten();
-        let is_ours = |entry: &fs::DirEntry| {
+        let ours = entries.filter(|entry| {
             entry
                 .file_name()
                 .to_str()
                 .is_some_and(|name| name.starts_with(prefix) && owned_files::is_data_set(name))
-        };
-        entries.filter(is_ours).map(|entry| Self { prefix, path: entry.path() }).collect()
+        });
+        ours.map(|entry| Self { prefix, path: entry.path() }).collect()
     }
 
     /// Creates it if need be, and makes it the latest of its kind.

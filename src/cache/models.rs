@@ -105,19 +105,17 @@ fn read_blob(path: &Path, blob: BlobRef) -> Option<Bytes> {
 
 /// The file of this name in one of the [`Env::job_caches`], if it is this blob.
 pub(crate) fn kept_by_job(env: &Env, name: &str, blob: BlobRef) -> Option<Bytes> {
-    let read = |cache: &PathBuf| read_blob(&cache.join(MODELS).join(name), blob);
-    env.job_caches().iter().find_map(read)
+    env.job_caches().iter().find_map(|cache| read_blob(&cache.join(MODELS).join(name), blob))
 }
 
 /// Whether this process has verified a file of this blob, which has not changed since. That saves hashing it just to
 /// learn that it is there.
 pub(crate) fn is_known_intact(env: &Env, blob: BlobRef) -> bool {
-    let is_unchanged = |file: &VerifiedFile| modified_at(&file.path) == Some(file.modified);
     env.loaded()
         .verified_files
         .lock()
         .iter()
-        .any(|file| file.hash == blob.hash && is_unchanged(file))
+        .any(|file| file.hash == blob.hash && modified_at(&file.path) == Some(file.modified))
 }
 
 fn modified_at(path: &Path) -> Option<SystemTime> {

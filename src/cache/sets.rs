@@ -136,20 +136,19 @@ impl Cache {
     #[must_use]
     pub fn list(&self) -> Vec<CachedSet> {
         let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
-        let set = |entry: fs::DirEntry| {
+        let mut sets = Vec::new();
+        for entry in entries {
+            let Ok(name) = entry.file_name().into_string() else { continue };
             let folder = entry.path();
-            let name = entry.file_name().into_string().ok()?;
-            let len = |file: &str| fs::metadata(folder.join(file)).map_or(0, |meta| meta.len());
             let is_complete = folder.join(CONTENT).is_file();
-            let bytes = [MANIFEST, PARTIAL].iter().chain(JOURNALS).copied().map(len).sum();
-            (bytes > 0 && owned_files::is_data_set(&name)).then_some(CachedSet {
-                name,
-                folder,
-                bytes,
-                is_complete,
-            })
-        };
-        let mut sets: Vec<_> = entries.filter_map(set).collect();
+            let files = [MANIFEST, PARTIAL].iter().chain(JOURNALS);
+            let bytes = files
+                .map(|file| fs::metadata(folder.join(file)).map_or(0, |meta| meta.len()))
+                .sum();
+            if bytes > 0 && owned_files::is_data_set(&name) {
+                sets.push(CachedSet { name, folder, bytes, is_complete });
+            }
+        }
         sets.sort_by(|one, other| one.name.cmp(&other.name));
         sets
     }

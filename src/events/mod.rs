@@ -397,7 +397,7 @@ pub enum Event {
     /// The speeds of the machines, when they change; at most every second.
     #[non_exhaustive]
     Pace {
-        /// Those that take work.
+        /// The machines that take work.
         machines: Vec<MachinePace>,
         /// As in `contribution`, so far.
         speedup: Option<f64>,

@@ -34,16 +34,16 @@ pub struct MachinePace {
 
 impl MachinePace {
     pub(crate) fn of(pace: &Pace) -> Self {
-        let why = |idle| match idle {
+        let idle = pace.idle.map(|idle| match idle {
             Idle::SlowLink => "its link is too slow for this run",
             Idle::Late => "it has held the run up, and is passed over for now",
             Idle::NotNeeded | _ => "the run has no work left over for it",
-        };
+        });
         Self {
             peer: pace.peer.to_string(),
             gflops: pace.speed as f64 / 500.0,
             link_mbit: pace.link.map(|bytes_per_ms| bytes_per_ms as f64 / 125.0),
-            idle: pace.idle.map(|idle| why(idle).to_owned()),
+            idle: idle.map(str::to_owned),
         }
     }
 }

@@ -77,11 +77,11 @@ pub(crate) struct PeerStatus {
     pub(crate) idle: Option<String>,
     /// As in `contribution`, or null.
     pub(crate) share: Option<f64>,
-    /// Likewise.
+    /// The `speedup` of `contribution`, or null.
     pub(crate) speedup: Option<f64>,
-    /// Likewise.
+    /// The `time` of `contribution`, or null.
     pub(crate) time: Option<BTreeMap<String, f64>>,
-    /// Likewise.
+    /// The `awaited` of `contribution`, or null.
     pub(crate) awaited: Option<String>,
     /// Whether it has the whole data set.
     pub(crate) has_data: bool,
@@ -139,7 +139,7 @@ pub(crate) struct Interface {
 pub(crate) struct Multicast {
     /// `heard`, `silent`, the system's error, or null without an address.
     pub(crate) ipv4: Option<String>,
-    /// Likewise.
+    /// `heard`, `silent`, the system's error, or null without an IPv6 address.
     pub(crate) ipv6: Option<String>,
 }
 
@@ -201,7 +201,7 @@ pub(crate) struct NewcomerSpeed {
     pub(crate) joined_seconds: f64,
     /// Speed in the slowest two seconds before that. Speeds are relative to the 20 s before it joins.
     pub(crate) lowest_before: f64,
-    /// The same afterwards.
+    /// Speed in the slowest two seconds after it has joined.
     pub(crate) lowest_after: f64,
     /// The longest time below 0.90.
     pub(crate) slow_seconds: f64,
@@ -231,7 +231,7 @@ pub(crate) struct Remedy {
 pub(crate) struct DryRun {
     /// As `--task`.
     pub(crate) task: Task,
-    /// Those of a table, in the order of its file.
+    /// The columns of a table, in the order of its file.
     pub(crate) columns: Vec<ColumnUse>,
     /// By label.
     pub(crate) classes: Vec<ClassSize>,

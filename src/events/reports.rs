@@ -217,7 +217,7 @@ pub(crate) enum Report {
         samples: u32,
         /// `r2`, `mae`, `rmse` and the intervals' `coverage`; or `micro_f1`, `macro_f1` and `map`.
         metrics: MetricValues,
-        /// The same for a constant answer.
+        /// The metrics of a constant answer.
         baseline: MetricValues,
         /// The names of the labels, or that of the number.
         classes: Vec<String>,
@@ -302,9 +302,9 @@ pub(crate) enum Report {
         threads: usize,
         /// The speed of training.
         samples_per_second: f64,
-        /// The same in operations.
+        /// The speed of training, in billions of operations a second.
         gflops: f64,
-        /// That of the bare products, in floats.
+        /// The speed of the bare products, in floats.
         products_gflops: f64,
         /// The first over the second.
         ratio: f64,
@@ -328,7 +328,7 @@ pub(crate) enum Report {
     Sim {
         /// Machines.
         nodes: usize,
-        /// Those that trained.
+        /// The machines that trained.
         busy: usize,
         /// Time on one machine.
         alone_seconds: f64,
@@ -348,7 +348,7 @@ pub(crate) enum Report {
         megabytes_a_link_and_epoch: f64,
         /// The share of the machines' time that goes to the network.
         network_share: f64,
-        /// The same in seconds, summed over the machines.
+        /// The time that goes to the network, summed over the machines.
         network_seconds: f64,
         /// Simulated crashes.
         crashes: u64,
@@ -369,7 +369,7 @@ pub(crate) enum Report {
     Pays {
         /// From here on, twice as many gain less than the margin; null if they always gain more.
         until_nodes: Option<usize>,
-        /// That margin.
+        /// The least gain for which twice as many machines pay.
         margin_percent: f64,
         /// A flag with which more machines help, or null.
         remedy: Option<Remedy>,

@@ -37,30 +37,26 @@ fn picture(class: &str, outline: Outline, number: u8) -> Vec<u8> {
     let radius = 8.0 + 4.0 * draw(0);
     let centre = [2, 3].map(|at| half + 2.0 * (half - radius) * (draw(at) - 0.5));
     let turn = TAU / 4.0 + draw(1) - 0.5;
-    let coverage = |pixel: usize| {
-        let is_inside = |point: &usize| {
-            let at =
-                |whole: usize, part: usize| whole as f32 + (part as f32 + 0.5) / SUBPIXELS as f32;
-            let x = (at(pixel % SIDE, point % SUBPIXELS) - centre[0]) * (1.0 + 0.25 * draw(10));
-            let y = (at(pixel / SIDE, point / SUBPIXELS) - centre[1]) * (1.0 + 0.25 * draw(11));
+
+    let at = |whole: usize, part: usize| whole as f32 + (part as f32 + 0.5) / SUBPIXELS as f32;
+    let along = |place: usize, at: usize| (place as f32 / SIDE as f32 - 0.5) * (draw(at) - 0.5);
+    let mut planes = vec![0; 3 * SIDE * SIDE];
+    for pixel in 0..SIDE * SIDE {
+        let (row, column) = (pixel / SIDE, pixel % SIDE);
+        let inside = (0..SUBPIXELS * SUBPIXELS).filter(|point| {
+            let x = (at(column, point % SUBPIXELS) - centre[0]) * (1.0 + 0.25 * draw(10));
+            let y = (at(row, point / SUBPIXELS) - centre[1]) * (1.0 + 0.25 * draw(11));
             outline(libm::atan2f(y, x) + turn, libm::hypotf(x, y) / radius)
-        };
-        (0..SUBPIXELS * SUBPIXELS).filter(is_inside).count() as f32 / (SUBPIXELS * SUBPIXELS) as f32
-    };
-    let covered: Vec<f32> = (0..SIDE * SIDE).map(coverage).collect();
-    let shade = |pixel: usize| {
-        let along = |place: usize, at: usize| (place as f32 / SIDE as f32 - 0.5) * (draw(at) - 0.5);
-        70.0 * (along(pixel % SIDE, 12) + along(pixel / SIDE, 13))
-    };
-    let value = |at: usize| {
-        let channel = at / covered.len();
-        let pixel = at % covered.len();
-        let ink = 20.0 + 150.0 * draw(4 + channel);
-        let ground = 205.0 + 20.0 * draw(7 + channel) + shade(pixel);
-        (ground + covered[pixel] * (ink - ground)) as u8
-    };
-    png_file([3, SIDE, SIDE], &(0..3 * covered.len()).map(value).collect::<Vec<_>>())
-        .unwrap_or_default()
+        });
+        let covered = inside.count() as f32 / (SUBPIXELS * SUBPIXELS) as f32;
+        let shade = 70.0 * (along(column, 12) + along(row, 13));
+        for channel in 0..3 {
+            let ink = 20.0 + 150.0 * draw(4 + channel);
+            let ground = 205.0 + 20.0 * draw(7 + channel) + shade;
+            planes[channel * SIDE * SIDE + pixel] = (ground + covered * (ink - ground)) as u8;
+        }
+    }
+    png_file([3, SIDE, SIDE], &planes).unwrap_or_default()
 }
 
 impl Projects {

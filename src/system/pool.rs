@@ -60,11 +60,13 @@ impl Pool {
         }
 
         // Use a new thread, because a lowered priority cannot be raised again.
-        let work = || {
-            lower_priority(true);
-            work()
-        };
-        let ended = std::thread::scope(|scope| scope.spawn(work).join());
+        let ended = thread::scope(|scope| {
+            let worker = scope.spawn(|| {
+                lower_priority(true);
+                work()
+            });
+            worker.join()
+        });
         ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 

@@ -91,10 +91,10 @@ impl<'a> EncoderDownload<'a> {
         let mut sha256 = None;
         let index = TensorIndex::read::<HubError>(&config, |range| {
             let Some(reply) = repository.read(WEIGHTS, &Part::Range(range))? else {
-                let has = |file: &str| {
+                return Err(ImportError::without_weights(|file: &str| {
                     repository.read_optional(file, &Part::Range(0..1)).map(|reply| reply.is_some())
-                };
-                return Err(ImportError::without_weights(has)?.into());
+                })?
+                .into());
             };
             size = reply.size;
             sha256 = reply.sha256;

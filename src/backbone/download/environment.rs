@@ -93,14 +93,13 @@ impl Environment {
                 !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_graphic());
             fits_header.then(|| token.to_owned())
         };
-        let saved = || {
+        self.get("HF_TOKEN").or(self.get("HUGGING_FACE_HUB_TOKEN")).and_then(clean).or_else(|| {
             let path =
                 self.path("HF_TOKEN_PATH").or_else(|| Some(self.hf_home()?.join("token")))?;
             let mut text = String::new();
             File::open(path).ok()?.take(MAX_TOKEN_BYTES).read_to_string(&mut text).ok()?;
             clean(&text)
-        };
-        self.get("HF_TOKEN").or(self.get("HUGGING_FACE_HUB_TOKEN")).and_then(clean).or_else(saved)
+        })
     }
 
     /// The folder in which the hub's clients keep their downloads.
@@ -111,9 +110,11 @@ impl Environment {
 
     /// The clients use `~/.cache` on Windows and macOS, too.
     fn hf_home(&self) -> Option<PathBuf> {
-        let usual = || Some(self.home.as_ref()?.join(".cache"));
-        let in_cache = || Some(self.path("XDG_CACHE_HOME").or_else(usual)?.join("huggingface"));
-        self.path("HF_HOME").or_else(in_cache)
+        self.path("HF_HOME").or_else(|| {
+            let cache =
+                self.path("XDG_CACHE_HOME").or_else(|| Some(self.home.as_ref()?.join(".cache")))?;
+            Some(cache.join("huggingface"))
+        })
     }
 
     /// The path in a variable. Files such as `.env` leave `~` and `$NAME` for the program to expand.
@@ -203,8 +204,9 @@ fn choose(
     if exceptions.split([',', ' ']).any(|entry| exempts(entry.trim(), url)) {
         return None;
     }
-    let of_system = || Some(("the proxy in Windows' settings".to_owned(), system?.for_url(url)?));
-    variable(url.scheme()).or_else(|| variable("all")).or_else(of_system)
+    variable(url.scheme())
+        .or_else(|| variable("all"))
+        .or_else(|| Some(("the proxy in Windows' settings".to_owned(), system?.for_url(url)?)))
 }
 
 fn bare_host(url: &Url) -> &str {

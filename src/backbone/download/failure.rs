@@ -88,12 +88,9 @@ impl DownloadError {
 
     /// The error of a request to `host` that got no answer.
     pub(super) fn of_request(error: &ureq::Error, host: String) -> Self {
+        use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
         use ureq::{Error, Timeout};
         let why = shown(&error.to_string()).into_owned();
-        let is_cut = |error: &io::Error| {
-            use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
-            [BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof].contains(&error.kind())
-        };
         #[expect(clippy::wildcard_enum_match_arm, reason = "the rest are failures to connect")]
         match error {
             _ if is_about_certificates(error) => {
@@ -103,7 +100,14 @@ impl DownloadError {
             }
             Error::Timeout(Timeout::Resolve | Timeout::Connect) => Self::Unreachable { host, why },
             Error::Timeout(_) => Self::Broken(format!("timeout: {host} did not answer")),
-            Error::Io(error) if is_cut(error) => Self::Broken(format!("{host} hung up")),
+            Error::Io(error)
+                if matches!(
+                    error.kind(),
+                    BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof
+                ) =>
+            {
+                Self::Broken(format!("{host} hung up"))
+            }
             _ => Self::Unreachable { host, why },
         }
     }

@@ -135,10 +135,11 @@ impl Hub {
             let HubFile { repository, revision, name, blob, .. } = *file;
             let wanted =
                 Wanted { repository, revision, name, size: blob.size, range: 0..blob.size };
-            let verify = |partial: &mut PartialFile| {
-                Ok(Some(partial.read(blob.size)?).filter(|bytes| Hash::of(bytes) == blob.hash))
-            };
-            let bytes = Transfer::new(self, &wanted, &mut partial, watch).run(verify)?;
+            let bytes = Transfer::new(self, &wanted, &mut partial, watch).run(
+                |partial: &mut PartialFile| {
+                    Ok(Some(partial.read(blob.size)?).filter(|bytes| Hash::of(bytes) == blob.hash))
+                },
+            )?;
             // The disk may lack room for both files.
             partial.clear()?;
             keep(&bytes)?;

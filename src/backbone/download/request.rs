@@ -171,17 +171,18 @@ fn asked_wait<B>(response: &Response<B>, now: SystemTime) -> Option<Duration> {
     let date = |text| httpdate::parse_http_date(text).ok();
     // The server's clock may differ from ours.
     let now = header(response, "date").and_then(date).unwrap_or(now);
-    let until = |text| Some(date(text)?.duration_since(now).unwrap_or_default());
-    let reset = || {
-        if response.status() != 429 {
-            return None;
-        }
-        let limit = header(response, "ratelimit")?;
-        limit.split([';', ',']).find_map(|part| seconds(part.trim().strip_prefix("t=")?))
-    };
-    header(response, "retry-after")
-        .and_then(|text| seconds(text).or_else(|| until(text)))
-        .or_else(reset)
+    if let Some(text) = header(response, "retry-after")
+        && let Some(wait) =
+            seconds(text).or_else(|| Some(date(text)?.duration_since(now).unwrap_or_default()))
+    {
+        return Some(wait);
+    }
+
+    if response.status() != 429 {
+        return None;
+    }
+    let limit = header(response, "ratelimit")?;
+    limit.split([';', ',']).find_map(|part| seconds(part.trim().strip_prefix("t=")?))
 }
 
 #[cfg(test)]

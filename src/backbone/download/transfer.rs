@@ -175,9 +175,9 @@ impl<'a> Transfer<'a> {
             (self.watch)(Progress::Begun { kept })?;
         }
 
-        let broken = |error| DownloadError::of_body(&error);
         // A server that ignores the range sends everything again.
-        io::copy(&mut body.by_ref().take(known), &mut io::sink()).map_err(broken)?;
+        io::copy(&mut body.by_ref().take(known), &mut io::sink())
+            .map_err(|error| DownloadError::of_body(&error))?;
         let mut body = body.take(wanted - kept);
         let mut buffer = vec![0; BUFFER_BYTES];
         while self.partial.len() < wanted {
@@ -185,7 +185,7 @@ impl<'a> Transfer<'a> {
                 Ok(0) => return Err(DownloadError::Broken("the answer ended early".to_owned())),
                 Ok(count) => self.partial.append(&buffer[..count])?,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(broken(error)),
+                Err(error) => return Err(DownloadError::of_body(&error)),
             }
             (self.watch)(Progress::Received(self.partial.len()))?;
         }

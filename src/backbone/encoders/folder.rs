@@ -50,8 +50,11 @@ impl ModelFolder {
         let path = std::path::absolute(folder.join(WEIGHTS))?;
         let state = file_state(&path);
         let mut opened = Self::open(folder)?;
-        let is_intact = |blob| is_known_intact(env, blob) || kept_model(env, blob).is_some();
-        let cached = |key: &str| pinned(env, key).filter(|id| is_intact(blob_of(id)));
+        let cached = |key: &str| {
+            let id = pinned(env, key)?;
+            let blob = blob_of(&id);
+            (is_known_intact(env, blob) || kept_model(env, blob).is_some()).then_some(id)
+        };
         let config = opened.config.key();
 
         // A job asks several times, and hashing a large network takes seconds.

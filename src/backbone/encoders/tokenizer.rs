@@ -107,10 +107,9 @@ impl Tokenizer {
 
     /// The tokens that begin and end a text.
     pub(super) fn special_tokens(&self) -> Result<[u32; 2], ImportError> {
-        let wrong = |_| {
+        guarded(|| self.0.encode_fast("", true))?.get_ids().try_into().map_err(|_| {
             ImportError::Unsupported("its tokenizer does not add one token at each end".to_owned())
-        };
-        guarded(|| self.0.encode_fast("", true))?.get_ids().try_into().map_err(wrong)
+        })
     }
 
     /// The tokens of a text, without the special ones at its ends.

@@ -327,8 +327,8 @@ impl<'a, 'w> Extraction<'a, 'w> {
             return Ok(());
         }
 
-        let watch = |done| (self.watch)((done as usize).min(wanted - 1), wanted);
-        self.claim = cache.claim(job, &before, watch)?;
+        self.claim = cache
+            .claim(job, &before, |done| (self.watch)((done as usize).min(wanted - 1), wanted))?;
         if cache.records() != before {
             self.put_cached(cache);
         }

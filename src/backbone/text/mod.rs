@@ -59,9 +59,11 @@ impl TextEncoder {
             text_description(id).filter(is_own).ok_or_else(|| damaged(id, OTHER_NETWORK))?;
         let file = SafeTensors::deserialize(bytes).map_err(|error| damaged(id, error))?;
         let raw = |name| file.tensor(name).map(|view| view.data().to_vec()).unwrap_or_default();
-        let mut read = |name: &str| decode(name, &file.tensor(name).ok()?);
-        let network =
-            TextNetwork::from_source(description, raw(TextDescription::COMPACT_WORDS), &mut read);
+        let network = TextNetwork::from_source(
+            description,
+            raw(TextDescription::COMPACT_WORDS),
+            &mut |name: &str| decode(name, &file.tensor(name).ok()?),
+        );
         Ok(Self {
             id: id.clone(),
             network: network.map_err(|error| damaged(id, error))?,
@@ -158,9 +160,12 @@ pub(crate) fn default_text_encoder(texts: &Texts, settings: &SpecBuilder) -> Bac
 /// The expected time for the features of all texts, on one core.
 pub(crate) fn encoding_seconds(texts: &Texts, encoder: &BackboneId) -> f64 {
     let Some(description) = text_description(encoder) else { return 0.0 };
-    let tokens = |text: String| 2 + (text.len() / BYTES_PER_TOKEN).min(description.max_tokens());
     let examined = texts.count().clamp(1, MAX_TEXTS);
-    let mean = shuffled(texts).take(examined).map(tokens).sum::<usize>() as f64 / examined as f64;
+    let tokens: usize = shuffled(texts)
+        .take(examined)
+        .map(|text: String| 2 + (text.len() / BYTES_PER_TOKEN).min(description.max_tokens()))
+        .sum();
+    let mean = tokens as f64 / examined as f64;
     texts.count() as f64 * mean * description.token_macs() as f64 / MACS_PER_SECOND
 }
 
@@ -211,11 +216,10 @@ fn is_unlike_english(text: &str) -> bool {
 pub(crate) fn is_unreadable(text: &str, encoder: &BackboneId) -> bool {
     let letters =
         String::from_iter(text.chars().take(MAX_LETTERS).filter(|letter| letter.is_alphabetic()));
-    let is_latin = |letter: &char| {
+    let latin = letters.chars().filter(|letter| {
         letter.is_ascii() || whatlang::detect_script(&letter.to_string()) == Some(Script::Latin)
-    };
-    2 * letters.chars().filter(is_latin).count() < letters.chars().count()
-        && encoder.hash() == english_encoder().hash()
+    });
+    2 * latin.count() < letters.chars().count() && encoder.hash() == english_encoder().hash()
 }
 
 #[cfg(test)]

@@ -67,14 +67,16 @@ fn log_odds(probabilities: ArrayView1<'_, f32>, label: usize) -> f32 {
 /// For each cell, the mean loss of the squares that hid it, as a share of the largest.
 fn cell_weights(losses: &[f32]) -> [[f32; CELLS]; CELLS] {
     let places = |cell: usize| (cell + 1).saturating_sub(HIDDEN)..(cell + 1).min(PLACES);
-    let mean = |row: usize, column: usize| {
-        let squares =
-            places(row).flat_map(|top| places(column).map(move |left| top * PLACES + left));
-        let sum: f32 = squares.map(|square| losses[square].max(0.0)).sum();
-        sum / (places(row).len() * places(column).len()) as f32
-    };
-    let means: [[f32; CELLS]; CELLS] =
-        std::array::from_fn(|row| std::array::from_fn(|column| mean(row, column)));
+    let mut means = [[0.0; CELLS]; CELLS];
+    for (row, cells) in means.iter_mut().enumerate() {
+        for (column, mean) in cells.iter_mut().enumerate() {
+            let squares =
+                places(row).flat_map(|top| places(column).map(move |left| top * PLACES + left));
+            let sum: f32 = squares.map(|square| losses[square].max(0.0)).sum();
+            *mean = sum / (places(row).len() * places(column).len()) as f32;
+        }
+    }
+
     let largest = means.as_flattened().iter().copied().fold(f32::MIN_POSITIVE, f32::max);
     let matters = losses.iter().any(|loss| *loss >= MIN_LOSS);
     means.map(|row| row.map(|mean| if matters { mean / largest } else { 0.0 }))

@@ -68,8 +68,7 @@ pub(crate) fn importance(env: &Env, model: &Model, data: &Data, pool: &Pool) -> 
                 let class = &data.names()[usize::from(label)];
                 names.position(class) == Some(usize::from(predicted))
             });
-        let correct = right.count();
-        100.0 * correct as f64 / count as f64
+        100.0 * right.count() as f64 / count as f64
     };
 
     let all = accuracy(None);

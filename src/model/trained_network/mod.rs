@@ -254,7 +254,7 @@ impl Model {
 
         let quick = quick.as_ref().map(|quick| (quick.model().for_onnx(), quick.percent()));
         let onnx = || to_onnx(self.for_onnx(), quick, extractor.as_ref(), &metadata);
-        let fill = |file: &mut fs::File| match format {
+        output_file::replace_with(path, |file: &mut fs::File| match format {
             FileKind::Safetensors => {
                 write_safetensors(file, self.tensor_views(&self.member_tensors()), &metadata)
             }
@@ -264,8 +264,9 @@ impl Model {
             FileKind::Timm | FileKind::Transformers => {
                 write_published(file, &network.to_published().unwrap_or_default(), &metadata)
             }
-        };
-        output_file::replace_with(path, fill).map(|()| None).map_err(io)
+        })
+        .map_err(io)?;
+        Ok(None)
     }
 
     fn for_onnx(&self) -> OnnxModel<'_> {

@@ -233,7 +233,9 @@ mod tests {
                 let sent =
                     [0, 1, 2].map(|at| encode_change(&changes[at], spec, SHARD, at as u64, end));
                 let mut mean = Mean::of(changes[0].clone());
-                changes[1..].iter().for_each(|change| mean.add(change));
+                for change in &changes[1..] {
+                    mean.add(change);
+                }
                 let mean = mean.finish(spec);
                 let cell = Cell { spec, shard: SHARD, steps: steps.clone() };
                 let bytes = cell.mean(&[0, 1, 2].map(|at| (&sent[at][..], at as u64))).unwrap();
