@@ -6,11 +6,7 @@
 //!
 //! Rule: images get features unless there is a cause for pixels, so that the user can be told the cause.
 
-use std::{
-    fs::File,
-    io::{BufReader, Read as _},
-    path::Path,
-};
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +15,7 @@ use super::{
     names::{Fallback, default_weights, resolve},
 };
 use crate::{
+    cache::files::read_at_most,
     data::{BackboneId, Data, Frame, Outlook, PHOTO_SIDE, Reading, Remark, Source},
     env::Env,
     ff::{Map, Pretrained},
@@ -155,8 +152,8 @@ impl NetworkChoice {
     }
 
     fn in_settings(path: &Path) -> Option<Self> {
-        let file = BufReader::new(File::open(path).ok()?.take(MAX_SETTINGS_BYTES));
-        let settings: serde_json::Value = serde_json::from_reader(file).ok()?;
+        let file = read_at_most(path, MAX_SETTINGS_BYTES).ok()?;
+        let settings: serde_json::Value = serde_json::from_slice(&file).ok()?;
         Self::deserialize(settings.get("network")?).ok()
     }
 }

@@ -13,6 +13,7 @@ use ffp2p_files::atomic_file;
 
 use super::{error::FeaturesError, extraction::of_image_files};
 use crate::{
+    cache::files::read_small,
     data::{
         BackboneId, Data, FeatureRow, FileHash, Hints, MAX_FILE, Reading, Remark, Source, TryWatch,
         counted,
@@ -31,7 +32,8 @@ pub(crate) fn is_features(name: &str) -> bool {
 
 /// The backbone of the features in `folder`.
 pub(crate) fn pinned_backbone(folder: &Path) -> Option<BackboneId> {
-    let id: BackboneId = serde_json::from_slice(&read_bounded(&folder.join(BACKBONE))?).ok()?;
+    let id: BackboneId =
+        serde_json::from_slice(&read_small(&folder.join(BACKBONE), MAX_FILE)?).ok()?;
     (is_usable(&id) && id.side().is_some()).then_some(id)
 }
 
@@ -43,11 +45,6 @@ pub(crate) fn pin_backbone(folder: &Path, id: Option<&BackboneId>) -> io::Result
         None if path.exists() => fs::remove_file(path),
         None => Ok(()),
     }
-}
-
-fn read_bounded(path: &Path) -> Option<Vec<u8>> {
-    path.metadata().ok().filter(|metadata| metadata.is_file() && metadata.len() <= MAX_FILE)?;
-    fs::read(path).ok()
 }
 
 fn visible(folder: &Path) -> impl Iterator<Item = (String, PathBuf)> + use<> {
@@ -127,7 +124,7 @@ impl Pooled {
         let mut photos = Vec::new();
         let mut files = Vec::new();
         for example in &self.examples {
-            let Some(bytes) = read_bounded(&example.path) else { continue };
+            let Some(bytes) = read_small(&example.path, MAX_FILE) else { continue };
             let file = *blake3::hash(&bytes).as_bytes();
             if !example.is_features {
                 photos.push(example);
@@ -139,7 +136,7 @@ impl Pooled {
 
         let remote = rows.len();
         let mut visit = |offer: &mut dyn FnMut(&[u8]) -> bool| {
-            for bytes in photos.iter().filter_map(|photo| read_bounded(&photo.path)) {
+            for bytes in photos.iter().filter_map(|photo| read_small(&photo.path, MAX_FILE)) {
                 if !offer(&bytes) {
                     break;
                 }

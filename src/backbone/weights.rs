@@ -1,6 +1,6 @@
 //! The backbone's file: reading it, finding it in the cache, and its compact form.
 
-use std::{fmt::Display, fs::File, io::Read as _, path::Path, sync::Arc};
+use std::{fmt::Display, path::Path, sync::Arc};
 
 use bytes::Bytes;
 use ffp2p_proto::BlobRef;
@@ -23,7 +23,7 @@ use super::{
     loaded_networks,
 };
 use crate::{
-    cache::models,
+    cache::{files::read_at_most, models},
     data::{BackboneId, PHOTO_SIDE, memory, rescaled},
     env::Env,
     ff::{Fidelity, FrozenNetwork, NumberFormat, Pretrained, ResNet, Tensor, Workers as _},
@@ -72,14 +72,12 @@ impl Backbone {
 
     fn load(env: &Env, id: &BackboneId) -> Result<Self, FeaturesError> {
         let weights = id.weights();
-        let wrong = |reason| FeaturesError::File { path: id.hash().into(), reason };
         if text_description(id).is_some() {
             return Err(FeaturesError::NoTexts);
         }
         if !is_usable(&weights) {
-            return Err(wrong(
-                "this version does not know its network; install a newer one".into(),
-            ));
+            let reason = "this version does not know its network; install a newer one".into();
+            return Err(FeaturesError::File { path: id.hash().into(), reason });
         }
         loaded_networks::check_memory(env, &weights)?;
         let mut networks = Vec::new();
@@ -193,9 +191,7 @@ fn import_file(env: &Env, path: &Path) -> Result<BackboneId, String> {
     }
     memory::require(3 * length).map_err(|error| error.to_string())?;
 
-    let mut bytes = Vec::new();
-    File::open(path)
-        .and_then(|file| file.take(length.max(BackboneId::MAX_BYTES)).read_to_end(&mut bytes))
+    let bytes = read_at_most(path, length.max(BackboneId::MAX_BYTES))
         .map_err(|error| unreadable(path, &error))?;
 
     let id = match description_in(&bytes) {

@@ -100,7 +100,7 @@ impl<'a> DecodedSet<'a> {
 }
 
 fn read_entry(path: &Path) -> Option<Entry> {
-    serde_json::from_slice(&read_at_most(path, MAX_ENTRY_BYTES)?).ok()
+    serde_json::from_slice(&read_at_most(path, MAX_ENTRY_BYTES).ok()?).ok()
 }
 
 /// The entries of the index, each with its file.

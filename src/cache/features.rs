@@ -108,7 +108,7 @@ pub(crate) struct Claim {
 
 /// The id of the process that has a job. Windows does not let others read a locked file.
 fn holder_of(job: &Path) -> Option<u32> {
-    String::from_utf8(read_at_most(job, MAX_PID_DIGITS)?).ok()?.parse().ok()
+    String::from_utf8(read_at_most(job, MAX_PID_DIGITS).ok()?).ok()?.parse().ok()
 }
 
 impl Drop for Claim {

@@ -1,4 +1,4 @@
-//! Where the files of the cache lie.
+//! Where the files of the cache lie, and how to read a file within a limit.
 //!
 //! ```text
 //! models/HASH           with HASH.receipt if ffp2p wrote it
@@ -14,7 +14,7 @@
 //! Rule: released versions use these names too, so none may change.
 
 use std::{
-    fs::File,
+    fs::{self, File},
     io::{self, Read as _},
     path::{Path, PathBuf},
 };
@@ -74,8 +74,14 @@ pub(crate) fn scratch_store(env: &Env) -> SampleStore {
 }
 
 /// The start of a file, up to `limit` bytes.
-pub(crate) fn read_at_most(path: &Path, limit: u64) -> Option<Vec<u8>> {
+pub(crate) fn read_at_most(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    File::open(path).ok()?.take(limit).read_to_end(&mut bytes).ok()?;
-    Some(bytes)
+    File::open(path)?.take(limit).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// Reads a regular file of at most `most` bytes.
+pub(crate) fn read_small(path: &Path, most: u64) -> Option<Vec<u8>> {
+    let found = fs::metadata(path).ok()?;
+    if found.is_file() && found.len() <= most { fs::read(path).ok() } else { None }
 }

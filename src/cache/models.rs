@@ -48,7 +48,7 @@ pub(crate) fn keep_model(env: &Env, blob: BlobRef, file: &[u8]) -> io::Result<()
 /// A small file that [`write_file`] has put beside the models.
 pub(crate) fn read_record(env: &Env, name: &str) -> Option<Vec<u8>> {
     const MAX_BYTES: u64 = 4096;
-    read_at_most(&model_path(env, name).ok()?, MAX_BYTES)
+    read_at_most(&model_path(env, name).ok()?, MAX_BYTES).ok()
 }
 
 pub(crate) fn write_file(env: &Env, name: &str, file: &[u8]) -> io::Result<()> {
@@ -100,7 +100,10 @@ pub(crate) fn read_verified(env: &Env, path: &Path, blob: BlobRef) -> Option<Byt
 }
 
 fn read_blob(path: &Path, blob: BlobRef) -> Option<Bytes> {
-    read_at_most(path, blob.size + 1).filter(|bytes| Hash::of(bytes) == blob.hash).map(Bytes::from)
+    read_at_most(path, blob.size + 1)
+        .ok()
+        .filter(|bytes| Hash::of(bytes) == blob.hash)
+        .map(Bytes::from)
 }
 
 /// The file of this name in one of the [`Env::job_caches`], if it is this blob.
@@ -149,7 +152,7 @@ pub(crate) fn computed(env: &Env, run: Hash) -> Option<Bytes> {
 }
 
 pub(crate) fn read(path: &Path) -> Option<Bytes> {
-    read_at_most(path, MAX_FIT_BYTES).map(Bytes::from)
+    read_at_most(path, MAX_FIT_BYTES).ok().map(Bytes::from)
 }
 
 #[cfg(test)]

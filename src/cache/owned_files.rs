@@ -18,6 +18,7 @@ use ffp2p_files::{
 
 use super::files::{
     CONTENT, DATA, FILE_LIST, INDEX, JOB, JOURNALS, MANIFEST, MODELS, PARTIAL, SEEN, SHORT_HASH,
+    read_small,
 };
 
 /// What ffp2p keeps under a name.
@@ -241,14 +242,12 @@ pub(super) fn write_receipt(path: &Path) -> io::Result<()> {
 /// Whether this is a receipt, or a file that ffp2p wrote and nobody has replaced since.
 pub(crate) fn is_ours(path: &Path) -> bool {
     const MAX_BYTES: u64 = 128;
-    let read = |path: &Path| {
-        path.metadata().ok().filter(|found| found.is_file() && found.len() <= MAX_BYTES)?;
-        fs::read_to_string(path).ok()
-    };
     if path.extension().is_some_and(|extension| extension == RECEIPT) {
-        return read(path).is_some_and(|text| text.starts_with(WRITTEN));
+        let text = read_small(path, MAX_BYTES).and_then(|bytes| String::from_utf8(bytes).ok());
+        return text.is_some_and(|text| text.starts_with(WRITTEN));
     }
-    stamp(path).is_ok_and(|stamp| read(&receipt_of(path)) == Some(stamp))
+    stamp(path)
+        .is_ok_and(|stamp| read_small(&receipt_of(path), MAX_BYTES) == Some(stamp.into_bytes()))
 }
 
 pub(super) fn receipt_of(path: &Path) -> PathBuf {

@@ -24,7 +24,7 @@ fn path_of(env: &Env, data_id: &str) -> io::Result<PathBuf> {
 
 /// The samples that a model of this data set has seen; empty if it was not trained from files on this machine.
 pub(crate) fn recorded(env: &Env, data_id: &str) -> BTreeSet<Fingerprint> {
-    let bytes = path_of(env, data_id).ok().and_then(|path| read_at_most(&path, MAX_BYTES));
+    let bytes = path_of(env, data_id).and_then(|path| read_at_most(&path, MAX_BYTES));
     let bytes = bytes.unwrap_or_default();
     let (fingerprints, _) = bytes.as_chunks();
     fingerprints.iter().copied().collect()

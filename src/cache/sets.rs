@@ -173,7 +173,7 @@ impl Cache {
 
 /// Reads a manifest and verifies it against the id.
 fn read_manifest(folder: &Path, id: &str) -> Option<Manifest> {
-    let bytes = read_at_most(&folder.join(MANIFEST), MAX_MANIFEST as u64 + 1)?;
+    let bytes = read_at_most(&folder.join(MANIFEST), MAX_MANIFEST as u64 + 1).ok()?;
     (hash_in(id) == Some(Hash::of(&bytes))).then(|| Manifest::read(&bytes))?
 }
 

@@ -1,18 +1,13 @@
 //! The record of each chapter's trainer, which `export --trained-by` writes.
 
-use std::{
-    collections::BTreeMap,
-    fs::File,
-    io::{self, Read},
-    path::Path,
-};
+use std::{collections::BTreeMap, path::Path};
 
 use ffp2p_files::output_file;
 use ffp2p_proto::{Hash, NodeId, ShardId, Span};
 use serde::{Deserialize, Serialize};
 
 use super::error::ModelError;
-use crate::spec::Spec;
+use crate::{cache::files::read_at_most, spec::Spec};
 
 /// The largest record that is read, in bytes.
 const MAX_BYTES: u64 = 64 << 20;
@@ -51,8 +46,8 @@ pub(super) fn save(path: &Path, spans: &[Span]) -> Result<(), ModelError> {
 /// If the file is not the record of this model.
 pub(crate) fn trainers(path: &Path, spec: &Spec) -> Result<Vec<Trainers>, ModelError> {
     let wrong = |reason: String| ModelError::TrainedBy { path: path.display().to_string(), reason };
-    let text =
-        read(path).map_err(|source| ModelError::Io { path: path.display().to_string(), source })?;
+    let text = read_at_most(path, MAX_BYTES + 1)
+        .map_err(|source| ModelError::Io { path: path.display().to_string(), source })?;
     if text.len() as u64 > MAX_BYTES {
         return Err(wrong(format!("it has more than {MAX_BYTES} bytes")));
     }
@@ -83,13 +78,6 @@ pub(crate) fn trainers(path: &Path, spec: &Spec) -> Result<Vec<Trainers>, ModelE
         all
     });
     Ok(sorted.collect())
-}
-
-/// Reads at most one byte beyond the limit.
-fn read(path: &Path) -> io::Result<Vec<u8>> {
-    let mut text = Vec::new();
-    File::open(path)?.take(MAX_BYTES + 1).read_to_end(&mut text)?;
-    Ok(text)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs::{self, File},
-    io::{Read as _, Write as _},
+    io::Write as _,
     mem,
     path::{Path, PathBuf},
 };
@@ -24,6 +24,7 @@ use super::{
     refused,
 };
 use crate::{
+    cache::files::read_at_most,
     data::{
         FileHash, FoundImage, ImageFlaw, MAX_FILE, counted, documents_as_csv, holds_documents,
         holds_table, is_container, visit_images,
@@ -146,10 +147,8 @@ impl Project {
                     if room == 0 { "the project is full" } else { "add single photos to a class" };
                 return refused(format!("{}: {advice}", shown_path(source)));
             } else {
-                let mut file = Vec::new();
-                let read = File::open(source)
-                    .and_then(|opened| opened.take(MAX_FILE + 1).read_to_end(&mut file));
-                read.or_else(|error| refused(format!("{}: {error}", shown_path(source))))?;
+                let file = read_at_most(source, MAX_FILE + 1)
+                    .or_else(|error| refused(format!("{}: {error}", shown_path(source))))?;
                 let name = source.file_name().unwrap_or_default().as_encoded_bytes();
                 each(FoundImage { class: None, is_test: false, name }, Ok(&file));
             }

@@ -5,8 +5,6 @@
 use std::{
     collections::BTreeMap,
     env,
-    fs::File,
-    io::Read as _,
     net::IpAddr,
     path::{PathBuf, is_separator},
     time::Duration,
@@ -16,7 +14,7 @@ use ureq::Proxy;
 use url::Url;
 
 use super::failure::DownloadError;
-use crate::backbone::hub_file::HUB;
+use crate::{backbone::hub_file::HUB, cache::files::read_at_most};
 
 /// The wait for a connection and for each read, unless `HF_HUB_DOWNLOAD_TIMEOUT` gives another.
 const TIMEOUT_SECONDS: u64 = 10;
@@ -96,9 +94,7 @@ impl Environment {
         self.get("HF_TOKEN").or(self.get("HUGGING_FACE_HUB_TOKEN")).and_then(clean).or_else(|| {
             let path =
                 self.path("HF_TOKEN_PATH").or_else(|| Some(self.hf_home()?.join("token")))?;
-            let mut text = String::new();
-            File::open(path).ok()?.take(MAX_TOKEN_BYTES).read_to_string(&mut text).ok()?;
-            clean(&text)
+            clean(str::from_utf8(&read_at_most(&path, MAX_TOKEN_BYTES).ok()?).ok()?)
         })
     }
 

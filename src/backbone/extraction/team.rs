@@ -139,8 +139,12 @@ impl Team {
 
     pub(crate) fn leases(&self) -> Vec<(NodeId, BlobRef)> {
         let state = self.0.lock();
-        let blob = |hash| BlobRef { hash, size: state.pieces[&hash].inputs.len() as u64 };
-        state.leases.leases().map(|(helper, hash)| (helper, blob(hash))).collect()
+        let leases = state.leases.leases();
+        leases
+            .map(|(helper, hash)| {
+                (helper, BlobRef { hash, size: state.pieces[&hash].inputs.len() as u64 })
+            })
+            .collect()
     }
 
     pub(crate) fn inputs(&self, piece: &Hash) -> Option<Bytes> {

@@ -459,8 +459,8 @@ impl Project {
 
     /// The tags of a machine's photos, by their names in this project.
     fn tags_by_name(&self, id: &str) -> BTreeMap<String, FileTag> {
-        let photos = self.delivered(id).into_iter();
-        photos
+        self.delivered(id)
+            .into_iter()
             .filter_map(|(photo, tag)| Some((contributed_name(id, &photo, ENDING), tag?)))
             .collect()
     }

@@ -34,8 +34,9 @@ pub(crate) fn settings(spec: &Spec, data_classes: Option<usize>) -> Vec<Setting>
         .each_left_out(|rest| SpecBuilder::of(&rest.with_defaults(input, classes, u32::MAX)))
         .by_flag();
 
-    let flags = SpecBuilder::of(spec).by_flag().into_iter();
-    flags
+    SpecBuilder::of(spec)
+        .by_flag()
+        .into_iter()
         .map(|(flag, value)| Setting {
             is_default: defaults.get(&flag) == Some(&value),
             flag,
