@@ -12,7 +12,7 @@ pub(super) mod texts;
 use std::{collections::BTreeMap, mem};
 
 use self::{
-    extractor::Extractor,
+    extractor::{Extractor, encode_jpeg_input},
     own_cache::OwnCache,
     shared::{HelperCache, SharedWork, keyed_rows},
     team::{Round, Team},
