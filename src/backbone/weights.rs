@@ -461,9 +461,7 @@ fn compact_of(
 }
 
 #[cfg(all(test, feature = "net"))]
-mod compact_file_tests {
-    use std::path::Path;
-
+mod tests {
     use super::*;
 
     #[test]

@@ -91,10 +91,10 @@ impl<'a> EncoderDownload<'a> {
         let mut sha256 = None;
         let index = TensorIndex::read::<HubError>(&config, |range| {
             let Some(reply) = repository.read(WEIGHTS, &Part::Range(range))? else {
-                return Err(ImportError::without_weights(|file: &str| {
+                let has = |file: &str| {
                     repository.read_optional(file, &Part::Range(0..1)).map(|reply| reply.is_some())
-                })?
-                .into());
+                };
+                return Err(ImportError::without_weights(has)?.into());
             };
             size = reply.size;
             sha256 = reply.sha256;

@@ -135,11 +135,10 @@ impl Hub {
             let HubFile { repository, revision, name, blob, .. } = *file;
             let wanted =
                 Wanted { repository, revision, name, size: blob.size, range: 0..blob.size };
-            let bytes = Transfer::new(self, &wanted, &mut partial, watch).run(
-                |partial: &mut PartialFile| {
-                    Ok(Some(partial.read(blob.size)?).filter(|bytes| Hash::of(bytes) == blob.hash))
-                },
-            )?;
+            let verify = |partial: &mut PartialFile| {
+                Ok(Some(partial.read(blob.size)?).filter(|bytes| Hash::of(bytes) == blob.hash))
+            };
+            let bytes = Transfer::new(self, &wanted, &mut partial, watch).run(verify)?;
             // The disk may lack room for both files.
             partial.clear()?;
             keep(&bytes)?;

@@ -143,7 +143,7 @@ pub(crate) fn csv<T: Listed>(entries: &[T], data: &Data) -> Vec<u8> {
 }
 
 pub(crate) fn json(entries: &[impl Listed]) -> Vec<u8> {
-    format!("{:#}\n", serde_json::json!(entries)).into_bytes()
+    format!("{:#}\n", json!(entries)).into_bytes()
 }
 
 /// Nearly every number is a little wrong, so the list would be as long as the test split.
