@@ -1,11 +1,15 @@
-//! The backbone's file: reading it, and finding it in the cache.
+//! The backbone's file: reading it, finding it in the cache, and its compact form.
 
-use std::{fmt::Display, fs::File, io::Read as _, path::Path, sync::Arc};
+use std::{fmt::Display, path::Path, sync::Arc};
 
 use bytes::Bytes;
 use ffp2p_proto::BlobRef;
+#[cfg(feature = "net")]
+use ffp2p_proto::Hash;
 use safetensors::{Dtype, SafeTensors, tensor::TensorView};
 
+#[cfg(feature = "net")]
+use super::encoders::quantized_file::TensorWriter;
 use super::{
     encoders::{
         config::CONFIG,
@@ -19,11 +23,11 @@ use super::{
     loaded_networks,
 };
 use crate::{
-    cache::models,
+    cache::{files::read_at_most, models},
     data::{BackboneId, PHOTO_SIDE, memory, rescaled},
     env::Env,
     ff::{Fidelity, FrozenNetwork, NumberFormat, Pretrained, ResNet, Tensor, Workers as _},
-    spec::{is_usable, origin_of, pretrained_of, text_description, weights_for},
+    spec::{Spec, is_usable, origin_of, pretrained_of, text_description, weights_for},
     system::pool::Pool,
     text::{megabytes, shown_path},
 };
@@ -68,21 +72,21 @@ impl Backbone {
 
     fn load(env: &Env, id: &BackboneId) -> Result<Self, FeaturesError> {
         let weights = id.weights();
-        let wrong = |reason| FeaturesError::File { path: id.hash().into(), reason };
         if text_description(id).is_some() {
             return Err(FeaturesError::NoTexts);
         }
         if !is_usable(&weights) {
-            return Err(wrong(
-                "this version does not know its network; install a newer one".into(),
-            ));
+            let reason = "this version does not know its network; install a newer one".into();
+            return Err(FeaturesError::File { path: id.hash().into(), reason });
         }
         loaded_networks::check_memory(env, &weights)?;
         let mut networks = Vec::new();
         for network in weights.networks() {
             // The advice has to name every file that is missing.
-            let explain = |error| require_files(env, &weights).err().unwrap_or(error);
-            networks.push(cached_network(env, &network).map_err(explain)?);
+            networks.push(
+                cached_network(env, &network)
+                    .map_err(|error| require_files(env, &weights).err().unwrap_or(error))?,
+            );
         }
         let resnet = networks.iter().find_map(|network| ResNet::of(network));
         Ok(Self { id: weights, networks, resnet })
@@ -187,22 +191,8 @@ fn import_file(env: &Env, path: &Path) -> Result<BackboneId, String> {
     }
     memory::require(3 * length).map_err(|error| error.to_string())?;
 
-    let mut bytes = Vec::new();
-    let unreadable = |error: std::io::Error| {
-        let error = if error.kind() != std::io::ErrorKind::NotFound {
-            error.to_string()
-        } else if path.to_string_lossy().contains('+') {
-            "at most two networks go side by side".to_owned()
-        } else {
-            "no network, file or folder has this name".to_owned()
-        };
-        let names =
-            Vec::from_iter(Pretrained::ALL.iter().map(|pretrained| pretrained.name)).join(", ");
-        let others = "none, a repository with its owner such as facebook/dinov2-base";
-        format!("{error}; write {names}, {others}, or the path of a folder or a safetensors file")
-    };
-    let file = File::open(path).map_err(unreadable)?;
-    file.take(length.max(BackboneId::MAX_BYTES)).read_to_end(&mut bytes).map_err(unreadable)?;
+    let bytes = read_at_most(path, length.max(BackboneId::MAX_BYTES))
+        .map_err(|error| unreadable(path, &error))?;
 
     let id = match description_in(&bytes) {
         Some(encoder) => id_of(&bytes, encoder, None),
@@ -215,6 +205,20 @@ fn import_file(env: &Env, path: &Path) -> Result<BackboneId, String> {
     models::keep_model(env, blob_of(&id), &bytes)
         .map_err(|error| ImportError::Cache(error).to_string())?;
     Ok(id)
+}
+
+/// Why a backbone's file cannot be read, and what to write instead.
+fn unreadable(path: &Path, error: &std::io::Error) -> String {
+    let error = if error.kind() != std::io::ErrorKind::NotFound {
+        error.to_string()
+    } else if path.to_string_lossy().contains('+') {
+        "at most two networks go side by side".to_owned()
+    } else {
+        "no network, file or folder has this name".to_owned()
+    };
+    let names = Vec::from_iter(Pretrained::ALL.iter().map(|pretrained| pretrained.name)).join(", ");
+    let others = "none, a repository with its owner such as facebook/dinov2-base";
+    format!("{error}; write {names}, {others}, or the path of a folder or a safetensors file")
 }
 
 /// One network, from memory or else from the user's cache.
@@ -256,9 +260,10 @@ pub(super) fn parse(pretrained: Pretrained, bytes: &[u8]) -> Result<FrozenNetwor
     }
     let file =
         SafeTensors::deserialize(bytes).map_err(|error| not_weights_for(pretrained, &error))?;
-    let mut source = |name: &str| decode(name, &file.tensor(name).ok()?);
-    FrozenNetwork::from_source(pretrained, &pretrained.channels(), &mut source)
-        .map_err(|error| not_weights_for(pretrained, &error))
+    FrozenNetwork::from_source(pretrained, &pretrained.channels(), &mut |name: &str| {
+        decode(name, &file.tensor(name).ok()?)
+    })
+    .map_err(|error| not_weights_for(pretrained, &error))
 }
 
 /// The floats and the signed bytes of a file. Batch normalisation also stores a long integer, which nothing needs.
@@ -401,5 +406,92 @@ fn what_to_copy(env: &Env, id: &BackboneId) -> String {
     match manual_downloads(env, id).pop() {
         Some((address, place)) => format!("{address} ({size}) to {place}"),
         None => format!("the file that --features named for the training ({size}) to {place}"),
+    }
+}
+
+/// Loads the frozen weights from the cache for this spec and all its clones, unless it has them or needs none.
+///
+/// Only a network with adapters needs them. Its spec names their file, and no checkpoint or model contains them.
+pub(crate) fn attach_frozen(env: &Env, spec: &Spec) -> Result<(), FeaturesError> {
+    let layers = &spec.network.layers;
+    let (Some(id), Some(pretrained), None) =
+        (spec.frozen_weights(), layers.pretrained(), layers.frozen())
+    else {
+        return Ok(());
+    };
+    // Rounding and packing them takes longer than many photos.
+    let frozen =
+        env.loaded().frozen_weights.get_or_load((id.weights(), pretrained.tuning), 1, || {
+            let regrouped =
+                loaded_networks::find(env, id).and_then(|network| network.for_lora(pretrained));
+            regrouped.map_or_else(|| parse_cached(env, pretrained, id), Ok).map(Arc::new)
+        })?;
+    layers.attach(frozen);
+    Ok(())
+}
+
+/// The quantized weights that peers send in place of a network's floats: from the cache, or made from the published file.
+///
+/// Rule: the file is used only if it has the hash that the network's description pins.
+#[cfg(feature = "net")]
+pub(crate) fn compact_file(env: &Env, id: &BackboneId) -> Option<Bytes> {
+    let blob = compact_blob(id)?;
+    models::kept_model(env, blob).or_else(|| {
+        let network = cached_network(env, id).ok()?;
+        let file = compact_of(&network, || cached_file(env, id))?;
+        (Hash::of(&file) == blob.hash).then(|| file.into())
+    })
+}
+
+#[cfg(feature = "net")]
+fn compact_of(
+    network: &FrozenNetwork,
+    published_file: impl Fn() -> Option<Bytes>,
+) -> Option<Vec<u8>> {
+    let published = if network.has_convolutions() {
+        tensors_in(network.pretrained(), &published_file()?).ok()?
+    } else {
+        Vec::new()
+    };
+    let mut writer = TensorWriter::default();
+    for tensor in network.compact(&published) {
+        writer.push(tensor);
+    }
+    writer.finish(None)
+}
+
+#[cfg(all(test, feature = "net"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs the published weights in FFP2P_WEIGHTS: run by .ci/run"]
+    fn the_published_weights_give_the_pinned_files_and_those_the_same_features() {
+        let folder = std::env::var("FFP2P_WEIGHTS").unwrap();
+        for (name, file) in [("resnet18-i8", "resnet18.tv_in1k"), ("dinov2", "dinov2.safetensors")]
+        {
+            let pretrained = Pretrained::named(name).unwrap();
+            let published = std::fs::read(Path::new(&folder).join(file)).unwrap();
+            let network = parse(pretrained, &published).unwrap();
+            let compact = compact_of(&network, || Some(published.clone().into())).unwrap();
+            if let Some(groups) =
+                pretrained.for_tuning().and_then(|groups| network.for_lora(groups))
+            {
+                let parsed = parse(groups.pretrained(), &published).unwrap();
+                assert!(groups.compact(&[]) == parsed.compact(&[]), "regrouping changes no weight");
+            }
+            let photo: Vec<u8> = (0..3 * 96 * 96_u32).map(|at| (at * at / 97) as u8).collect();
+            let features = |file: &[u8]| {
+                let network = parse(pretrained, file).unwrap();
+                [Fidelity::Fast, Fidelity::Precise]
+                    .map(|of| network.features_with(&[&photo], 96, of))
+            };
+            assert_eq!(features(&compact), features(&published));
+            let pinned = pretrained.compact.as_ref().unwrap();
+            assert_eq!(
+                (Hash::of(&compact).to_string().as_str(), compact.len() as u64),
+                (pinned.hash, pinned.size)
+            );
+        }
     }
 }

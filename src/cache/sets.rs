@@ -17,7 +17,6 @@ use ffp2p_files::{
 use ffp2p_proto::Hash;
 
 use super::{
-    error::SharingError,
     files::{CONTENT, JOURNALS, MANIFEST, PARTIAL, SHORT_HASH, data_folder, read_at_most},
     owned_files::{self, OwnedFiles},
 };
@@ -27,6 +26,7 @@ use crate::{
         manifest::{MAX_MANIFEST, Manifest, PIECE},
     },
     env::Env,
+    text::shown_path,
 };
 
 /// A model file that is being fetched lies among the sets, as one of this kind.
@@ -136,20 +136,19 @@ impl Cache {
     #[must_use]
     pub fn list(&self) -> Vec<CachedSet> {
         let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
-        let set = |entry: fs::DirEntry| {
+        let mut sets = Vec::new();
+        for entry in entries {
+            let Ok(name) = entry.file_name().into_string() else { continue };
             let folder = entry.path();
-            let name = entry.file_name().into_string().ok()?;
-            let len = |file: &str| fs::metadata(folder.join(file)).map_or(0, |meta| meta.len());
             let is_complete = folder.join(CONTENT).is_file();
-            let bytes = [MANIFEST, PARTIAL].iter().chain(JOURNALS).copied().map(len).sum();
-            (bytes > 0 && owned_files::is_data_set(&name)).then_some(CachedSet {
-                name,
-                folder,
-                bytes,
-                is_complete,
-            })
-        };
-        let mut sets: Vec<_> = entries.filter_map(set).collect();
+            let files = [MANIFEST, PARTIAL].iter().chain(JOURNALS);
+            let bytes = files
+                .map(|file| fs::metadata(folder.join(file)).map_or(0, |meta| meta.len()))
+                .sum();
+            if bytes > 0 && owned_files::is_data_set(&name) {
+                sets.push(CachedSet { name, folder, bytes, is_complete });
+            }
+        }
         sets.sort_by(|one, other| one.name.cmp(&other.name));
         sets
     }
@@ -174,7 +173,7 @@ impl Cache {
 
 /// Reads a manifest and verifies it against the id.
 fn read_manifest(folder: &Path, id: &str) -> Option<Manifest> {
-    let bytes = read_at_most(&folder.join(MANIFEST), MAX_MANIFEST as u64 + 1)?;
+    let bytes = read_at_most(&folder.join(MANIFEST), MAX_MANIFEST as u64 + 1).ok()?;
     (hash_in(id) == Some(Hash::of(&bytes))).then(|| Manifest::read(&bytes))?
 }
 
@@ -276,6 +275,59 @@ impl Partial {
         }
         data.ok_or(SharingError::Malformed(self.id))
     }
+}
+
+/// Why a data set is unavailable from peers or the cache.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum SharingError {
+    /// No peer serves it.
+    #[error(
+        "no peer gives its data set ({id}){kept}; start a node that has the files, or name them with --data"
+    )]
+    Nobody {
+        /// The set's id.
+        id: String,
+        /// A description of the progress so far.
+        kept: String,
+    },
+    /// No peer serves the run's initial model.
+    #[error(
+        "no peer gives the model that the run begins with ({0}); name its file with --run ID --init FILE"
+    )]
+    NoModel(String),
+    /// The set does not match its id, or cannot be parsed.
+    #[error("the data set {0} is malformed: whoever started the run has to load it again")]
+    Malformed(String),
+    /// The cache cannot be used.
+    #[error(
+        "{}: {source}; name a folder on a local disk with free space in XDG_CACHE_HOME",
+        shown_path(path)
+    )]
+    Io {
+        /// The file.
+        path: PathBuf,
+        /// The problem.
+        source: io::Error,
+    },
+    /// No peer delivers a model file.
+    #[error("no peer gives the model any more; try again when a machine that has it is back")]
+    GivenUp,
+    /// A download can be kept neither on disk nor in memory.
+    #[error("the download cannot be kept: {0}")]
+    NoRoom(#[source] io::Error),
+    /// The user has no home.
+    #[error("there is no folder for fetched data sets: {0}; set HOME")]
+    NoHome(String),
+    /// No cached set, or several, have that name.
+    #[error("{0}: no single cached set has such an id; `ffp2p data list` lists them")]
+    Unknown(String),
+    /// The network cannot be used.
+    #[error(transparent)]
+    Network(#[from] ffp2p_net::StartError),
+    /// The network ended.
+    #[error("the network stopped while a data set was fetched")]
+    Stopped,
 }
 
 #[cfg(test)]

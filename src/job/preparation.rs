@@ -21,7 +21,7 @@ use crate::{
         catalogue::{Catalogue, Scope, Ticket},
         opening::NONE,
     },
-    system::{activity::Working, entropy::private_seed},
+    system::{activity::Working, private_seed},
     text::shown_path,
     train::{
         advice::report_recipe,

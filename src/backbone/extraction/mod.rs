@@ -4,9 +4,7 @@
 
 mod auditor;
 pub(super) mod extractor;
-pub(crate) mod jpeg_input;
 mod own_cache;
-pub(super) mod round;
 pub(super) mod shared;
 pub(super) mod team;
 pub(super) mod texts;
@@ -14,11 +12,10 @@ pub(super) mod texts;
 use std::{collections::BTreeMap, mem};
 
 use self::{
-    extractor::Extractor,
+    extractor::{Extractor, encode_jpeg_input},
     own_cache::OwnCache,
-    round::Round,
     shared::{HelperCache, SharedWork, keyed_rows},
-    team::Team,
+    team::{Round, Team},
 };
 use super::{error::FeaturesError, loaded_networks::feature_threads, weights::Backbone};
 use crate::{
@@ -330,8 +327,8 @@ impl<'a, 'w> Extraction<'a, 'w> {
             return Ok(());
         }
 
-        let watch = |done| (self.watch)((done as usize).min(wanted - 1), wanted);
-        self.claim = cache.claim(job, &before, watch)?;
+        self.claim = cache
+            .claim(job, &before, |done| (self.watch)((done as usize).min(wanted - 1), wanted))?;
         if cache.records() != before {
             self.put_cached(cache);
         }
@@ -424,7 +421,7 @@ impl<'a, 'w> Extraction<'a, 'w> {
         let photos = self.pool.map(&batch, |(key, image)| {
             let mut input = prepare(image)?;
             if id.is_jpeg() {
-                input = jpeg_input::encode(&input, id.frame().side());
+                input = encode_jpeg_input(&input, id.frame().side());
             }
             Some((*key, input))
         });

@@ -19,12 +19,14 @@ use ffp2p_files::atomic_file;
 use serde::{Deserialize, Serialize};
 
 use super::{
+    ProjectError,
     adding::MAX_PHOTOS,
     classes::{Mark, SPLITS},
     content::thumbnail_of,
-    error::{ProjectError, failed, refused},
+    failed,
     folder::{Project, now},
     names::{contributed_name, contributor_of, is_contributor_id, listed},
+    refused,
     undo::{Act, forget_files, record},
 };
 use crate::{
@@ -457,8 +459,8 @@ impl Project {
 
     /// The tags of a machine's photos, by their names in this project.
     fn tags_by_name(&self, id: &str) -> BTreeMap<String, FileTag> {
-        let photos = self.delivered(id).into_iter();
-        photos
+        self.delivered(id)
+            .into_iter()
             .filter_map(|(photo, tag)| Some((contributed_name(id, &photo, ENDING), tag?)))
             .collect()
     }
