@@ -12,6 +12,7 @@ pub(crate) mod progress;
 mod rate;
 pub(crate) mod report_parts;
 pub(crate) mod reports;
+mod stage;
 
 use serde::{Deserialize, Serialize};
 
@@ -26,10 +27,10 @@ pub(crate) use note::{Headline, Topic};
 #[doc(hidden)]
 pub use note::{Note, NoteKind};
 pub use parts::{
-    ClassSummary, ConfusedPair, Former, JobState, LinkTraffic, MachinePace, Stage, StageProgress,
-    Stopped,
+    ClassSummary, ConfusedPair, Former, JobState, LinkTraffic, MachinePace, StageProgress, Stopped,
 };
 pub(crate) use rate::{PROGRESS, StepRate, speed};
+pub use stage::Stage;
 
 /// Receives the events of a run in order.
 ///

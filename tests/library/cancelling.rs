@@ -19,6 +19,7 @@ fn cancel_at_each_check(job: Job) {
     let job = job.threads(1).cache("attempt/cache").store("attempt/store");
     let whole = job.train(|_: &Event| ()).unwrap();
 
+    let mut completed = 0;
     for check in 1.. {
         fs::remove_dir_all("attempt").unwrap();
         let control = JobControl::new();
@@ -28,11 +29,20 @@ fn cancel_at_each_check(job: Job) {
             assert!(check > 10, "the job has only {check} checks");
             return;
         }
-        assert!(matches!(outcome, Err(JobError::Cancelled)), "check {check}: {:?}", outcome.err());
+
+        // Only the check after the last step comes too late to end the job.
+        assert_eq!(completed, 0, "the job went on after check {}", check - 1);
+        match outcome {
+            Ok(_) => completed += 1,
+            Err(error) => assert!(matches!(error, JobError::Cancelled), "check {check}: {error}"),
+        }
 
         let resumed = job.train(|_: &Event| ()).unwrap();
         assert_eq!(resumed.spec.run_id(), whole.spec.run_id(), "check {check}");
         assert_eq!(resumed.hash(), whole.hash(), "check {check}");
+        if let Some(p) = std::env::var_os("TRACE") {
+            fs::write(p, check.to_string()).unwrap();
+        }
     }
 }
 
@@ -46,6 +56,7 @@ fn a_table_resumes_after_a_cancellation_at_each_check() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn texts_resume_after_a_cancellation_at_each_check() {
     in_own_home(|_| {
         let folder = tickets(40, 4);
@@ -57,6 +68,7 @@ fn texts_resume_after_a_cancellation_at_each_check() {
 }
 
 #[test]
+#[ignore = "long: run by .ci/run"]
 fn a_tuning_resumes_after_a_cancellation_at_each_check() {
     in_own_home(|folder| {
         write_many_photos(folder, 20);

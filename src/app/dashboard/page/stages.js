@@ -1,4 +1,4 @@
-// The words for the progress of a job. The stages are those of src/events/parts.rs.
+// The words for the progress of a job. The stages are those of src/events/stage.rs.
 
 import { duration } from './format.js';
 
