@@ -8,5 +8,4 @@ pub mod cli;
 pub mod commands;
 pub mod dashboard;
 mod installer;
-mod own_program;
 pub mod view;

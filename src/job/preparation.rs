@@ -13,7 +13,7 @@ use crate::{
         Announcement, JoinError, Network,
         description::preparation::{announcement, sharing_announcement},
         features::PhotoOwner,
-        joining::{backbone::NetworkSource, network::defaults::as_visitor},
+        joining::{backbone::NetworkSource, network::as_visitor},
     },
     spec::Run,
     store::kept::{

@@ -10,9 +10,7 @@ use crate::{
     events::{EventSink, notes::note, progress::Tracker},
     node::{
         JoinError, Lan, Network, Node,
-        joining::{
-            federated_tables::find_federated_run, lan::OwnRun, network::defaults::as_visitor,
-        },
+        joining::{lan::OwnRun, loading::find_federated_run, network::as_visitor},
     },
     train::{config::RunConfig, prepare::fine_tuning::advice::exposure_note},
 };

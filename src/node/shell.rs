@@ -19,7 +19,6 @@ use super::{
     audit::Scope,
     blobs::{BlobStore, StoreEvent},
     completion::{Completion, TaskResult},
-    error::NodeError,
     peers::{
         bundles::Bundles,
         other_runs::{Answer, OtherRuns},
@@ -29,7 +28,7 @@ use super::{
     reporting::{Reporter, is_alone},
     sharing::{Arrival, FetchLog},
     trainer::{BranchEnd, Command, Merged, Reply, Trainer},
-    types::Ending,
+    types::{Ending, NodeError},
 };
 use crate::{
     events::{Note, Topic},

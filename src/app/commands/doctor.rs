@@ -13,7 +13,7 @@ use crate::{
     },
     events::{report_parts, reports::Report},
     ff::Rounding,
-    node::{NodeError, joining::network::runtime::runtime},
+    node::{NodeError, joining::network::runtime},
 };
 
 /// How each system opens the ports of a node, of a host's training, and of its guests.

@@ -15,14 +15,14 @@ use crate::{
     app::{
         cli::InviteArgs,
         dashboard::http::{or_loopback, serve},
-        installer::{programs, server},
+        installer::{self, server},
         view::line,
     },
     env::Env,
     node::{
         description::{contributing_line, preparation::Preparation},
         joining::{
-            network::runtime::runtime,
+            network::runtime,
             search::{Joinable, find_joinable},
         },
     },
@@ -39,7 +39,7 @@ fn failed(error: std::io::Error) -> CommandError {
 
 pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
     let signals = Signals::listen()?;
-    let programs = programs::collect(&args.add).map_err(CommandError::Usage)?;
+    let programs = installer::collect(&args.add).map_err(CommandError::Usage)?;
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, args.port)).map_err(|error| {
         CommandError::Usage(format!("--port {}: {error}; name another port", args.port))
     })?;

@@ -22,7 +22,7 @@ mod train;
 mod up;
 
 #[doc(hidden)]
-pub use crate::app::own_program::is_started_by_a_loader;
+pub use super::child_process::is_started_by_a_loader;
 pub use open::is_started_by_a_person;
 pub use shared::error::CommandError;
 

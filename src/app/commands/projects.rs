@@ -3,8 +3,8 @@
 use super::shared::{backbone::require_backbone, error::CommandError};
 use crate::{
     app::{
+        child_process::SECRET_VARIABLE,
         cli::{ProjectsArgs, ProjectsCommand as Command},
-        own_program::SECRET_VARIABLE,
         view::line,
     },
     data::counted,

@@ -10,7 +10,7 @@ use crate::{
         view::line,
     },
     events::Event,
-    node::joining::network::runtime::runtime,
+    node::joining::network::runtime,
     store::{KeptRun, StateDir, kept::listing::find_kept},
 };
 

@@ -15,7 +15,7 @@ use crate::{
     node::{
         joining::{
             discovery::{Discovery, LISTEN_TIME, add_details, invitation_as_json, locked_as_json},
-            network::endpoint::Online,
+            network::Online,
         },
         lifecycle::{
             lookout::Lookout,

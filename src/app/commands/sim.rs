@@ -4,7 +4,7 @@ use std::{fmt::Display, time::Instant};
 
 use super::shared::{
     backbone::prepare_to_simulate, checks::thread_count, error::CommandError,
-    protocol_config::protocol_config,
+    network::protocol_config,
 };
 use crate::{
     app::{cli::SimArgs, view::line},

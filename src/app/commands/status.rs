@@ -32,7 +32,7 @@ use crate::{
         description::{self, preparation::Preparation},
         joining::{
             discovery::{FoundRun, join_flags},
-            network::endpoint::Online,
+            network::Online,
             observer::Observer,
         },
         lifecycle::overview::{Overview, Subject, overview},

@@ -7,7 +7,7 @@ use crate::{
     env::Env,
     events::{Note, Topic, notes::note},
     node::{
-        joining::network::endpoint::Online,
+        joining::network::Online,
         lifecycle::stopping::{Outcome, stop_run},
     },
     store::kept::choice::check_run,

@@ -4,7 +4,6 @@
 //! the numbers that the page shows.
 
 mod assets;
-mod curves_csv;
 mod event_history;
 pub(crate) mod home;
 pub(crate) mod http;
@@ -244,8 +243,8 @@ pub(crate) fn listen(address: Option<&str>) -> Result<TcpListener, DashboardErro
 
 /// The losses and accuracies in a log, as CSV.
 pub(crate) fn curves_of(path: &Path) -> Result<String, DashboardError> {
-    let mut table = curves_csv::HEAD.to_owned();
-    read(path, |event, at, _| table += &curves_csv::rows(&log::timed(event, at.into(), None)))?;
+    let mut table = server::CSV_HEAD.to_owned();
+    read(path, |event, at, _| table += &server::csv_rows(&log::timed(event, at.into(), None)))?;
     Ok(table)
 }
 

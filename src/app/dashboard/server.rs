@@ -22,15 +22,13 @@ use axum::{
 };
 use futures::{StreamExt as _, stream};
 use parking_lot::Mutex;
+use serde_json::Value;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, watch},
     time::timeout,
 };
 
-use super::{
-    assets, curves_csv, event_history::History, http::Server, prometheus::Metrics,
-    result::RunResult,
-};
+use super::{assets, event_history::History, http::Server, prometheus::Metrics, result::RunResult};
 
 const MAX_VIEWERS: usize = 64;
 const MAX_PICTURE_BYTES: usize = 16 << 20;
@@ -223,7 +221,7 @@ async fn log(State(state): State<Arc<ServerState>>) -> Response {
 }
 
 async fn curves(State(state): State<Arc<ServerState>>) -> Response {
-    typed("text/csv", history_body(state, curves_csv::HEAD, curves_csv::rows))
+    typed("text/csv", history_body(state, CSV_HEAD, csv_rows))
 }
 
 /// Streams `head`, then each past event through `render`.
@@ -270,6 +268,35 @@ impl OpenTabs {
     }
 }
 
+/// The header of losses and accuracies as CSV. Each row is one point, so all runs have the same columns.
+pub(super) const CSV_HEAD: &str = "seconds,curve,at,value\n";
+
+/// The rows of an event in the log: the loss of a shard in a chapter, or the scores after an epoch.
+pub(super) fn csv_rows(line: &str) -> String {
+    let Ok(event) = serde_json::from_str::<Value>(line) else { return String::new() };
+    let seconds = event["at"].as_u64().unwrap_or(0) as f64 / 1e3;
+    let row = |curve: &str, at: &Value, value: &Value| format!("{seconds},{curve},{at},{value}\n");
+    match event["event"].as_str() {
+        Some("chapter") => {
+            row(&format!("loss of shard {}", event["shard"]), &event["chapter"], &event["loss"])
+        }
+        Some("eval") => [
+            ("softmax_accuracy", "accuracy"),
+            ("goodness_accuracy", "accuracy by goodness"),
+            ("last_layer_accuracy", "accuracy of the last layer"),
+        ]
+        .iter()
+        .filter(|(name, _)| event[name].is_number())
+        .map(|(name, curve)| row(curve, &event["epoch"], &event[name]))
+        .collect(),
+        Some("metrics") => {
+            let figures = event["metrics"].as_object().into_iter().flatten();
+            figures.map(|(name, value)| row(name, &event["epoch"], value)).collect()
+        }
+        _ => String::new(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -283,5 +310,14 @@ mod tests {
         assert!(tabs.any(now + TAB_RELOAD) && !tabs.any(now + TAB_SILENCE));
         tabs.report(1, false, now);
         assert!(tabs.any(now) && !tabs.any(now + TAB_RELOAD));
+    }
+
+    #[test]
+    fn a_point_is_a_row() {
+        let loss = r#"{"at":1500,"event":"chapter","shard":2,"chapter":7,"loss":0.25,"peer":"ab"}"#;
+        assert_eq!(csv_rows(loss), "1.5,loss of shard 2,7,0.25\n");
+        let score = r#"{"at":2000,"event":"eval","epoch":3,"samples":10,"softmax_accuracy":0.9,"goodness_accuracy":0.8}"#;
+        assert_eq!(csv_rows(score), "2,accuracy,3,0.9\n2,accuracy by goodness,3,0.8\n");
+        assert_eq!(csv_rows(r#"{"at":1,"event":"note","message":"eval"}"#) + &csv_rows("?"), "");
     }
 }

@@ -13,8 +13,7 @@ use serde_json::json;
 
 use super::{
     output::{complain, line},
-    printer::{self, Style},
-    queue::{Item, Log, Sender, queue},
+    printer::{self, Item, Log, Sender, Style, queue},
 };
 use crate::events::{Event, EventSink, Note};
 

@@ -7,7 +7,7 @@ use crate::{
         JoinError,
         description::Invitation,
         invitation::{Invited, Member, folder_to_contribute},
-        joining::network::defaults::as_visitor,
+        joining::network::as_visitor,
     },
 };
 

@@ -23,14 +23,13 @@ use crate::{
         Departure, Finished, JoinError, Move, Network,
         description::{aim, group_id},
         joining::{
-            federated_tables::adopt_statistics,
-            network::{defaults::as_visitor, endpoint::Online},
+            loading::{adopt_statistics, check_memory},
+            network::{Online, as_visitor},
         },
         lifecycle::{
             archive::Archive,
             bookkeeper::Bookkeeper,
             follower::{Follower, Resources},
-            memory::check_memory,
         },
     },
     store::kept::catalogue::{Catalogue, Entry, Role, Storage},

@@ -14,7 +14,7 @@ use crate::{
     data::Source,
     env::Env,
     events::{EventSink, notes::note},
-    node::{FoundRun, OwnState, description::run_info, joining::network::endpoint::record_run},
+    node::{FoundRun, OwnState, description::run_info, joining::network::record_run},
     spec::{Spec, checkpoint::checkpoints_len},
     store::kept::{
         catalogue::{Catalogue, Entry, Role, Scope},

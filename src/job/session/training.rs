@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     events::EventSink,
-    node::{Departure, Fits, Launch, Node, Settings, joining::federated_tables::adopt_statistics},
+    node::{Departure, Fits, Launch, Node, Settings, joining::loading::adopt_statistics},
     store::{
         StoreUser, Untrained,
         kept::{catalogue::Entry, opening::OpenStore},

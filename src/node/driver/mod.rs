@@ -18,19 +18,18 @@ use tokio::{
 
 use super::{
     blobs::StoreEvent,
-    error::NodeError,
     peers::{
-        capacity::Capacity,
-        departure::{Departure, Dismissal, Finished, Fits, JOIN_WINDOW, NodeStatus, OwnState},
-        job_share::JobShare,
-        joiners::Joiners,
+        announcement::JobShare,
+        capacity::{Capacity, Seating},
+        departure::{
+            Departure, Dismissal, Finished, Fits, JOIN_WINDOW, Joiners, NodeStatus, OwnState,
+        },
         other_runs::{Answer, Reaction},
-        seating::Seating,
     },
     reporting::is_alone,
     shell::Shell,
     trainer::Reply,
-    types::{Control, Ending},
+    types::{Control, Ending, NodeError},
 };
 use crate::{
     events::{Note, PROGRESS, Topic},
@@ -123,7 +122,7 @@ impl Node {
 
     /// Takes the peers that the same command started, whose first results need no check.
     pub(crate) fn siblings(&mut self) -> mpsc::Sender<ffp2p_proto::NodeId> {
-        let (sender, siblings) = mpsc::channel(super::error::MAX_MACHINES);
+        let (sender, siblings) = mpsc::channel(super::types::MAX_MACHINES);
         self.siblings = siblings;
         sender
     }

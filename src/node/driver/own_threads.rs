@@ -12,12 +12,11 @@ use super::Node;
 use crate::{
     env::Env,
     node::{
-        error::NodeError,
         joining::{
             JoinError,
-            network::runtime::{JobRuntime, run_until_cancelled},
+            network::{JobRuntime, run_until_cancelled},
         },
-        types::Control,
+        types::{Control, NodeError},
     },
     system::control::{CONTROL_POLL, JobControl},
 };

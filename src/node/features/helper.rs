@@ -15,9 +15,9 @@ use tokio::{
 };
 
 use super::{
-    bulletins::{OwnerState, POLL_INTERVAL, parse, post},
-    model,
+    OwnerState, POLL_INTERVAL, model, parse,
     pieces::Pieces,
+    post,
     worker::{Work, Worker},
 };
 use crate::{
@@ -32,7 +32,7 @@ use crate::{
     },
     node::{
         description::preparation::Preparation,
-        joining::network::endpoint::start_node,
+        joining::network::start_node,
         peers::bulletins::read_bulletin,
         sharing::{Patience, fetch_weights, prefetch_set},
     },

@@ -14,11 +14,7 @@ use ffp2p_proto::{
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use super::{
-    bulletins::{HelperState, OwnerState, POLL_INTERVAL, encode, parse},
-    helper,
-    model::ServedModel,
-};
+use super::{HelperState, OwnerState, POLL_INTERVAL, encode, helper, model::ServedModel, parse};
 use crate::{
     backbone::{Task, Team},
     cache::sets::hash_in,

@@ -18,7 +18,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::bulletins::{HelperState, POLL_INTERVAL, PieceResult};
+use super::{HelperState, POLL_INTERVAL, PieceResult};
 use crate::backbone::Task;
 
 /// Fetched pieces that wait for the processor. Further ones would often be taken back unused.

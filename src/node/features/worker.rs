@@ -6,10 +6,7 @@ use ffp2p_net::Handle;
 use ffp2p_proto::{BlobRef, Hash};
 use tokio::{sync::watch, task::JoinSet};
 
-use super::{
-    bulletins::{OwnerState, post},
-    pieces::Pieces,
-};
+use super::{OwnerState, pieces::Pieces, post};
 use crate::{
     backbone::{Extractor, FeaturesError, Round},
     data::{BackboneId, counted},

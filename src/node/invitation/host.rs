@@ -24,7 +24,7 @@ use crate::{
     node::{
         JoinError, NodeError,
         description::announcement,
-        joining::network::{endpoint::start_node, runtime::runtime},
+        joining::network::{runtime, start_node},
         peers::bulletins::{BulletinReader, News},
         sharing::ServedWeights,
     },

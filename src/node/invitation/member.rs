@@ -36,7 +36,7 @@ use crate::{
             backbone::{NetworkSource, with_backbone},
             discovery::FoundRun,
             loading::{LoadOptions, load_run},
-            network::{defaults::as_visitor, endpoint::start_node},
+            network::{as_visitor, start_node},
             search::{await_run, discover_runs},
         },
         peers::bulletins::read_bulletin,

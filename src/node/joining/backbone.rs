@@ -9,7 +9,7 @@ use ffp2p_net::Config;
 
 use super::{
     discovery::FoundRun,
-    network::runtime::{run_until_cancelled, runtime},
+    network::{run_until_cancelled, runtime},
     search::discover_runs,
 };
 use crate::{

@@ -8,7 +8,7 @@ use crate::{
     data::DataError,
     env::Cancelled,
     model::ModelError,
-    node::error::NodeError,
+    node::types::NodeError,
     store::{StoreError, kept::KeptError},
     text::megabytes,
     train::config::{InputError, SpecArgsError},

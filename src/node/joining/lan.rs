@@ -10,8 +10,7 @@ use super::{
     loading::{LoadOptions, load_run},
     model_fetching::IfUnfinished,
     network::{
-        defaults::{as_visitor, machine_identity, usual_folder},
-        endpoint::{is_restricted, record_run, until_stopped},
+        as_visitor, is_restricted, machine_identity, record_run, until_stopped, usual_folder,
     },
     search::{Joinable, await_run, discover_runs, find_joinable},
 };

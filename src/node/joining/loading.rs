@@ -8,28 +8,29 @@ use super::{
     backbone::{NetworkSource, load_backbone, with_backbone},
     discovery::FoundRun,
     model_fetching::fetch_baseline,
+    search::discover_runs,
     unfinished_runs::{kept_data, kept_test_shares},
 };
 use crate::{
     backbone::missing_networks,
     cache::{Cache, SharingError},
-    data::{Data, PRIVATE, Reading, Source, cache_size, listed_names},
+    data::{Data, PRIVATE, Reading, Source, cache_size, listed_names, memory::room},
     env::Env,
     events::{EventSink, NoteKind, notes::note},
     model::begin_with,
     node::{
         Inputs, JoinError, NodeError,
         description::{aim, run_info},
-        lifecycle::memory::check_memory,
         sharing::{Arrival, Patience, fetch_model, fetch_set, fetch_weights},
     },
-    spec::{Run, Spec, StartName},
+    spec::{Placement, Run, Spec, StartName, shape_of},
     store::{KeptRun, quick_model},
     train::{
         config::{
             RunConfig,
-            run_inputs::{local_data, with_local_start_model},
+            run_inputs::{local_data, on_given_data, with_local_start_model},
         },
+        memory::needed_by_node,
         prepare,
     },
 };
@@ -257,4 +258,68 @@ async fn with_start_model(
         fetched => fetched,
     }?;
     Ok(begin_with(run, Path::new("the model that the run begins with"), file)?)
+}
+
+fn has_private_tables(spec: &Spec) -> bool {
+    spec.placement == Placement::Federated && !spec.form.table.is_empty()
+}
+
+/// The run of `spec` on this machine's table, if it differs from `own` only by its columns' statistics
+/// and by further classes.
+///
+/// A federated spec has the column statistics of one machine, so equal flags give a different run on each. The others
+/// read their tables with that machine's statistics and classes, and join it.
+pub(crate) fn adopt_statistics(
+    env: &Env,
+    spec: &Spec,
+    own: &Run,
+    given: &RunConfig,
+) -> Option<Run> {
+    let is_alike = has_private_tables(spec)
+        && has_private_tables(&own.spec)
+        && spec.has_classes_of(&own.spec)
+        && spec.form.has_conventions_of(&own.spec.form);
+    if !is_alike {
+        return None;
+    }
+
+    // The caller checks for a cancellation.
+    let run = on_given_data(env, spec, own, given, &mut |_: &_| ()).ok()??;
+    let shape = given.init.as_ref().map(|_| shape_of(&own.spec)).unwrap_or_default();
+    let typed = given.settings.clone().or(shape).build(&run.data).ok()?;
+    (Spec { start: own.spec.start.clone(), ..typed } == *spec).then_some(run)
+}
+
+/// Searches before starting a node, so that this machine's own statistics are not announced needlessly.
+pub(crate) async fn find_federated_run(
+    env: &Env,
+    own: &Run,
+    given: &RunConfig,
+    network: &ffp2p_net::Config,
+) -> Result<Option<(FoundRun, Run)>, JoinError> {
+    if !has_private_tables(&own.spec) {
+        return Ok(None);
+    }
+
+    let mut runs = discover_runs(env, network).await?.runs;
+    runs.sort_by_key(|run| (run.id != own.spec.run_id(), run.id));
+    for found in runs {
+        let Ok(spec) = &found.spec else { continue };
+        if let Some(run) = adopt_statistics(env, spec, own, given) {
+            return Ok(Some((found, run)));
+        }
+        // A cancelled reading must not pass for a table that does not fit.
+        env.check()?;
+    }
+    Ok(None)
+}
+
+/// Declines a run that does not fit this machine's memory. A failed allocation in mid-run would abort the process.
+/// `data_bytes` is the part of the data set that memory has yet to hold.
+pub(crate) fn check_memory(spec: &Spec, data_bytes: u64) -> Result<(), JoinError> {
+    let needed = needed_by_node(spec).saturating_add(data_bytes);
+    match room() {
+        Some(room) if room < needed => Err(JoinError::NoMemory { needed, room }),
+        Some(_) | None => Ok(()),
+    }
 }

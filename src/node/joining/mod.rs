@@ -6,7 +6,6 @@ pub(crate) mod backbone;
 pub(crate) mod candidates;
 pub(crate) mod discovery;
 mod error;
-pub(crate) mod federated_tables;
 pub(crate) mod lan;
 pub(crate) mod loading;
 pub(crate) mod model_fetching;

@@ -14,6 +14,7 @@ use ffp2p_proto::{
 };
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
+use super::network::start_node;
 use crate::{
     cache::sets::hash_in,
     env::Env,
@@ -25,8 +26,7 @@ use crate::{
         BlobStore, JoinError, Names, NodeError,
         description::run_info,
         input_of,
-        joining::network::endpoint::start_node,
-        peers::job_share::JobShare,
+        peers::announcement::JobShare,
         quick_fit,
         sharing::{Downloads, Visit},
     },

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 
 use crate::{
     env::Env,
-    node::joining::network::endpoint::is_restricted,
+    node::joining::network::is_restricted,
     store::{
         Guard,
         kept::{

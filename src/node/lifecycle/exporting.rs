@@ -8,9 +8,9 @@ use ffp2p_net::Config;
 use tokio::time::sleep;
 
 use super::{
+    MISSING,
     lookout::{Lookout, TICK},
     offers::{find_offer, past_runs, send_receipt},
-    waiting::MISSING,
 };
 use crate::{
     env::Env,

@@ -23,7 +23,7 @@ use super::{
         Holdings, empty_sighting, has_data, interrupted_runs, is_corrected, measure_offer,
         preparation_sighting, run_sighting, useful_workers,
     },
-    waiting::wait_in_words,
+    wait_in_words,
 };
 use crate::{
     env::Env,

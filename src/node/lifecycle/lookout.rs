@@ -19,7 +19,7 @@ use crate::{
         JoinError, NodeError,
         joining::{
             discovery::{Discovery, FoundRun},
-            network::endpoint::start_node,
+            network::start_node,
         },
     },
 };

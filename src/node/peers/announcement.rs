@@ -1,22 +1,25 @@
-//! Announces a run while its data are being read.
+//! Tells others of a run's preparation: announces the run while its data are read, and passes on the progress.
 //!
 //! Rule: an announcement is a courtesy. If it cannot be made, the run starts all the same.
+//! Rule: the progress is only shown. A peer that lies about it moves a bar, and nothing else.
 
 use std::{sync::Arc, time::Duration};
 
-use ffp2p_net::{BlobSource, Config, Handle, NoBlobs, RunInfo};
+use ffp2p_net::{BlobSource, Config, Event, Handle, NoBlobs, RunInfo};
+use ffp2p_proto::MAX_MEMBERS;
 use tokio::{
     sync::oneshot,
-    task::JoinHandle,
+    task::{JoinHandle, JoinSet},
     time::{sleep, timeout},
 };
 
+use super::bulletins::read_bulletin;
 use crate::{
     env::Env,
-    events::progress::Gauge,
+    events::progress::{Gauge, Prepared},
     node::{
         description::preparation::announced_progress, features::PhotoOwner,
-        joining::network::endpoint::start_node,
+        joining::network::start_node,
     },
 };
 
@@ -116,5 +119,55 @@ async fn report_progress(net: &Handle, gauge: &Gauge) {
     loop {
         net.describe(announced_progress(gauge));
         sleep(UPDATE_INTERVAL).await;
+    }
+}
+
+/// How much of the bar a run's preparation has filled, so that all machines show the same progress. A member's bulletin
+/// has the thousandths, as a JSON number. Each node reads it from a new peer, and keeps the largest.
+#[derive(Debug)]
+pub(crate) struct JobShare {
+    net: Handle,
+    gauge: Gauge,
+    prepared: Prepared,
+    answers: JoinSet<Option<u16>>,
+}
+
+impl JobShare {
+    pub(crate) fn new(net: Handle, gauge: Gauge) -> Self {
+        let mut this = Self { net, gauge, prepared: Prepared::default(), answers: JoinSet::new() };
+        this.raise(this.gauge.prepared());
+        this
+    }
+
+    pub(crate) fn on_network(&mut self, event: &Event) {
+        if let Event::Connected(peer) = *event
+            && self.answers.len() < MAX_MEMBERS
+        {
+            let net = self.net.clone();
+            self.answers.spawn(async move {
+                serde_json::from_slice(&read_bulletin(&net, peer).await?).ok()
+            });
+        }
+    }
+
+    /// Takes the answers that have arrived.
+    pub(crate) fn update(&mut self) {
+        while let Some(answer) = self.answers.try_join_next() {
+            if let Ok(Some(permille)) = answer {
+                self.raise(Prepared::from_permille(permille));
+            }
+        }
+    }
+
+    pub(crate) fn prepared(&self) -> Prepared {
+        self.prepared
+    }
+
+    fn raise(&mut self, prepared: Prepared) {
+        if prepared > self.prepared {
+            self.prepared = prepared;
+            self.gauge.raise_prepared(prepared);
+            self.net.post(prepared.permille().to_string().into());
+        }
     }
 }

@@ -1,14 +1,21 @@
-//! Enforces the limit on machines per run: a newcomer leaves if the run is full.
+//! How many machines a run takes: a newcomer leaves if the run is full, and helpers outside learn how many are wanted.
 //!
 //! Only older nodes count, so that simultaneous newcomers do not all leave.
+//!
+//! Rule: only a few members say how many are wanted, because each change goes to every waiting helper. The helpers take the
+//! highest number, so a member that lies can only let more of them in.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::OnceLock};
 
 use ffp2p_net::{About, Event, Handle};
-use ffp2p_proto::{Hash, NodeId};
+use ffp2p_proto::{
+    Config, Hash, NodeId, Pace, RunPlan,
+    phases::Seat,
+    seats::{SPARE_WORKERS, Seats},
+};
 use tokio::{task::JoinSet, time::Instant};
 
-use crate::node::error::MAX_MACHINES;
+use crate::{node::types::MAX_MACHINES, train::sim::useful_machines};
 
 /// Maximum requests over the node's lifetime.
 const MAX_REQUESTS: usize = 4 * MAX_MACHINES;
@@ -77,6 +84,46 @@ impl Capacity {
             }
         }
         self.peers.values().filter(|state| **state == Peer::Older).count() >= MAX_MACHINES
+    }
+}
+
+/// The workers with the smallest keys that speak for the run, besides the machines that have asked for it.
+const SPEAKERS: usize = 2;
+
+/// Tells the helpers outside a run how many machines it wants.
+#[derive(Debug)]
+pub(crate) struct Seating {
+    plan: RunPlan,
+    /// Computed on first use, because that takes a while and most members never need it.
+    useful_workers: OnceLock<u16>,
+    spare_workers: u16,
+    has_asked: bool,
+}
+
+impl Seating {
+    pub(crate) fn new(plan: RunPlan, config: &Config, has_asked: bool) -> Self {
+        let replicas = u8::try_from(config.replicas).unwrap_or(u8::MAX);
+        let spare_workers = SPARE_WORKERS.max(replicas.into());
+        Self { plan, useful_workers: OnceLock::new(), spare_workers, has_asked }
+    }
+
+    /// Announces the seats of a run with this many `members`, if that falls to this node. Returns its own seat.
+    pub(crate) fn update(
+        &self,
+        net: &Handle,
+        paces: &[Pace],
+        members: usize,
+        is_keeper: bool,
+    ) -> Option<Seat> {
+        let seat = Seat::among(paces, net.id(), self.spare_workers);
+        let place = paces.iter().filter(|pace| pace.peer < net.id()).count();
+        if self.has_asked || (seat.is_some() && place < SPEAKERS) {
+            let useful = self.useful_workers.get_or_init(|| useful_machines(&self.plan) as u16);
+            net.set_seats(Some(Seats::of(paces, members, *useful, self.spare_workers)));
+        } else {
+            net.set_seats(None);
+        }
+        seat.map(|seat| Seat { is_keeper, ..seat })
     }
 }
 

@@ -5,7 +5,4 @@ pub(super) mod bulletins;
 pub(super) mod bundles;
 pub(super) mod capacity;
 pub(super) mod departure;
-pub(super) mod job_share;
-pub(super) mod joiners;
 pub(super) mod other_runs;
-pub(super) mod seating;

@@ -3,14 +3,15 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    sync::atomic::Ordering::Relaxed,
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
 use bytes::Bytes;
-use ffp2p_net::FetchError;
+use ffp2p_net::{BlobSource, Config, FetchError, Handle, RunInfo, StartError};
 use ffp2p_proto::{
     BlobRef, Hash, NodeId, Time,
+    requests::MachineKey,
     transfer::{PIECE, Request, Schedule, keepers::Keepers},
 };
 use tokio::{
@@ -19,13 +20,15 @@ use tokio::{
 };
 
 use super::{
-    incoming::{BlockIndexes, Unfinished, Verifier},
-    manifest_pages,
+    fetch_manifest_pages,
+    incoming::{BlockIndexes, Incoming, Unfinished, Verifier},
     progress::Progress,
     spool::Spool,
-    visit::Visit,
 };
-use crate::{cache::SharingError, data::manifest::Manifest, system::activity::note_transfer};
+use crate::{
+    cache::SharingError, data::manifest::Manifest, env::Env, node::joining::network::start_node,
+    system::activity::note_transfer,
+};
 
 /// In each tick, one peer is asked for the index, or those that are due are asked what they have.
 const TICK: Duration = Duration::from_millis(200);
@@ -174,7 +177,7 @@ impl<'a> Download<'a> {
                         let net = self.visit.net().clone();
                         answers.spawn(async move {
                             let ask = |file| net.fetch_index(peer, file);
-                            let answer = if size == 0 { manifest_pages::fetch(file.hash, ask).await } else { ask(file).await };
+                            let answer = if size == 0 { fetch_manifest_pages(file.hash, ask).await } else { ask(file).await };
                             (peer, answer)
                         });
                     }
@@ -333,5 +336,74 @@ impl<'a> Download<'a> {
 
     fn now(&self) -> Time {
         Time(self.began.elapsed().as_millis() as u64)
+    }
+}
+
+/// A node that only asks and fetches, and so needs no events. It ends when it is dropped; [`Visit::end`] also waits until it has.
+#[derive(Clone, Debug)]
+pub(crate) struct Visit {
+    net: Handle,
+    run: Option<Hash>,
+    /// This machine, unless the visit borrows a node.
+    machine: Option<MachineKey>,
+    incoming: Arc<Incoming>,
+}
+
+impl Visit {
+    pub(crate) async fn start(
+        env: &Env,
+        network: &Config,
+        run: RunInfo,
+    ) -> Result<Self, StartError> {
+        Self::start_with(env, network, run, Arc::default()).await
+    }
+
+    /// Starts a visit whose unfinished download can be read from `incoming`.
+    pub(super) async fn start_with(
+        env: &Env,
+        network: &Config,
+        run: RunInfo,
+        incoming: Arc<Incoming>,
+    ) -> Result<Self, StartError> {
+        let id = Some(run.id);
+        let config = Config { run: Some(run), visits: true, ..network.clone() };
+        let (net, _) =
+            start_node(env, config, Arc::clone(&incoming) as Arc<dyn BlobSource>).await?;
+        Ok(Self { net, run: id, machine: Some(network.machine.id().key()), incoming })
+    }
+
+    /// Uses the connections of a member of `run`.
+    pub(crate) fn from_member(net: Handle, run: Hash) -> Self {
+        Self { net, run: Some(run), machine: None, incoming: Arc::default() }
+    }
+
+    /// Uses a node without a run, whose requests go to the archives of its peers.
+    pub(crate) fn to_archives(net: Handle) -> Self {
+        Self { net, run: None, machine: None, incoming: Arc::default() }
+    }
+
+    pub(crate) fn net(&self) -> &Handle {
+        &self.net
+    }
+
+    /// The peers that answer our requests for files; `None` once the network has ended.
+    pub(super) async fn sources(&self) -> Option<BTreeSet<NodeId>> {
+        if self.run.is_none() {
+            return Some(self.net.endpoints().await?.iter().map(|peer| peer.key).collect());
+        }
+        let peers = self.net.peers().await?.into_iter();
+        Some(peers.filter(|(_, run)| *run == self.run).map(|(peer, _)| peer).collect())
+    }
+
+    pub(super) fn machine(&self) -> Option<MachineKey> {
+        self.machine
+    }
+
+    pub(super) fn incoming(&self) -> &Incoming {
+        &self.incoming
+    }
+
+    pub(crate) async fn end(self) {
+        self.net.shutdown().await;
     }
 }

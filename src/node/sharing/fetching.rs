@@ -6,11 +6,10 @@ use ffp2p_net::{Config, RunInfo};
 use ffp2p_proto::{Hash, transfer};
 
 use super::{
-    download::Download,
+    download::{Download, Visit},
     incoming::Incoming,
     progress::{Patience, Progress},
     spool::Spool,
-    visit::Visit,
 };
 use crate::{
     cache::{

@@ -4,9 +4,7 @@ mod commands;
 mod compute_gate;
 mod input_cache;
 mod loaded_shard;
-mod merging;
 mod speed;
-mod whole_chapter;
 mod worker;
 
 use std::{
@@ -21,7 +19,7 @@ use std::{
 use ffp2p_proto::MAX_SHARDS;
 use tokio::sync::{mpsc, oneshot};
 
-use super::error::NodeError;
+use super::types::NodeError;
 use crate::{env::Env, train::schedule::Schedule};
 pub(super) use commands::{BranchEnd, Command, Merged, Reply};
 pub(super) use compute_gate::{ComputeGate, Scorer};

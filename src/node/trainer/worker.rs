@@ -2,6 +2,7 @@
 //!
 //! Rule: a step's result depends only on the spec, the data and the inputs. Out-of-order steps are
 //! refused, so a shard cannot deviate from the run's bytes.
+//! Rule: a merge depends only on its inputs and their order, so every peer gets the same bytes.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -12,23 +13,21 @@ use std::{
 
 use bytes::Bytes;
 use ffp2p_net::Activity;
-use ffp2p_proto::{BlobRef, Hash, RunPlan, ShardId};
+use ffp2p_proto::{BlobRef, Checkpoint, Hash, RunPlan, ShardId};
 use tokio::sync::mpsc;
 
 use super::{
-    commands::{Blob, BranchEnd, Command, Reply},
+    commands::{Blob, BranchEnd, Command, Merged, Reply},
     compute_gate::ComputeGate,
     input_cache::{InputCache, StepInputs, UnreadableError},
     loaded_shard::{Loaded, State, hashed, is_last_use},
-    merging::{self, MergeError, Parts},
     speed::Speed,
-    whole_chapter::ChapterTrainer,
 };
 use crate::{
     env::Env,
-    ff::{Activations, Fault, LayerInput, Shard, ShardState, StepReport, encode},
-    spec::checkpoint,
-    train::schedule::Schedule,
+    ff::{Activations, Fault, LayerInput, Shard, ShardState, StepReport, Workers, encode},
+    spec::checkpoint::{self, Cell},
+    train::{schedule::Schedule, sequential::Sequential},
 };
 
 /// Replies are held back while this many steps are queued.
@@ -283,7 +282,7 @@ impl<'a> Worker<'a> {
     }
 
     fn pool_threads(&self) -> usize {
-        crate::ff::Workers::count(self.gate.pool())
+        Workers::count(self.gate.pool())
     }
 
     /// Takes the shard out of the table if its load matches and `can` holds. The caller puts it back.
@@ -414,7 +413,7 @@ impl<'a> Worker<'a> {
     /// Makes the checkpoint of a chapter's end.
     fn merge(&mut self, id: ShardId, step: u64, parts: Parts<'_>) -> Reply {
         let shard = self.by_id[usize::from(id.0)];
-        let outcome = match merging::merge(&self.schedule, &self.plan, shard, step, parts) {
+        let outcome = match merge(&self.schedule, &self.plan, shard, step, parts) {
             Ok(made) => Ok(made),
             Err(MergeError::Bad(bad)) => Err(Some(Hash::of(bad))),
             Err(MergeError::Fault(fault)) => {
@@ -494,6 +493,136 @@ impl<'a> Worker<'a> {
             state.forward(spec, shard, step, input, buffers, self.gate.pool())
         };
         Ok(Some(outputs))
+    }
+}
+
+pub(super) enum MergeError<'a> {
+    /// These bytes are not a valid change or checkpoint of the shard.
+    Bad(&'a Bytes),
+    /// The result diverged.
+    Fault(Fault),
+}
+
+/// The inputs of a merge, which makes a checkpoint from the changes of a chapter's branches.
+#[derive(Clone, Copy)]
+pub(super) struct Parts<'a> {
+    /// Steps done at the earlier checkpoint.
+    pub(super) from: u64,
+    /// The earlier checkpoint; `None` for the initial state.
+    pub(super) start: Option<&'a Bytes>,
+    /// One chapter's branch changes, or the means of several chapters.
+    pub(super) changes: &'a [Bytes],
+    pub(super) are_means: bool,
+}
+
+/// The checkpoint of a shard after `step` steps, where a chapter ends, and the mean of its changes.
+pub(super) fn merge<'a>(
+    schedule: &Schedule,
+    plan: &RunPlan,
+    shard: Shard,
+    step: u64,
+    parts: Parts<'a>,
+) -> Result<Merged, MergeError<'a>> {
+    let cell = |chapter| Cell {
+        spec: schedule.network(),
+        shard,
+        steps: plan.chapter_start(chapter)..plan.chapter_start(chapter + 1),
+    };
+    let last = plan.chapter_ending(step);
+    let mut means = parts.changes.to_vec();
+    if !parts.are_means && means.len() > 1 {
+        let ends = (0..).map(|branch| plan.branch_steps(last, branch).end);
+        let changes: Vec<_> = parts.changes.iter().map(|change| &change[..]).zip(ends).collect();
+        means = vec![cell(last).mean(&changes).map_err(|error| parts.blame(error, 0))?.into()];
+    }
+
+    let mut state = parts.start.cloned().unwrap_or_else(|| schedule.first_checkpoint(shard));
+    for (chapter, (at, mean)) in (plan.chapter_of(parts.from)..).zip(means.iter().enumerate()) {
+        let next = cell(chapter).apply(&state, mean, plan.branches_of(chapter));
+        // Valid changes whose sum overflows are nobody's fault.
+        let changes = if means.len() == parts.changes.len() { parts.changes } else { &[] };
+        state = next.map_err(|error| Parts { changes, ..parts }.blame(error, at))?.into();
+    }
+    let mean = means.pop().ok_or(MergeError::Fault(Fault::Weights))?;
+    Ok(Merged { checkpoint: hashed(state), mean: hashed(mean) })
+}
+
+impl<'a> Parts<'a> {
+    /// The cause of an error whose changes are counted from `first` on.
+    fn blame(self, error: checkpoint::MergeError, first: usize) -> MergeError<'a> {
+        let (bad, error) = match error {
+            checkpoint::MergeError::Start(error) => (self.start, error),
+            checkpoint::MergeError::Change(at, error) => (self.changes.get(first + at), error),
+            checkpoint::MergeError::Fault(fault) => return MergeError::Fault(fault),
+        };
+        tracing::warn!(%error, "an input of a chapter's merge was not usable");
+        bad.map_or(MergeError::Fault(Fault::Weights), MergeError::Bad)
+    }
+}
+
+/// Trains a whole chapter as `train` does, and keeps the network for the next one.
+pub(super) struct ChapterTrainer {
+    sequential: Sequential,
+    /// The checkpoints of its present state.
+    state: Vec<Hash>,
+}
+
+impl ChapterTrainer {
+    pub(super) fn new(env: &Env, schedule: &Schedule) -> Option<Self> {
+        let run = schedule.run();
+        let schedule = Schedule::new_in(env, &run, 1).ok()?;
+        Some(Self { sequential: Sequential::new(run.spec, schedule), state: Vec::new() })
+    }
+
+    /// Trains a chapter, and returns its checkpoints; `None` if a start is unreadable, or the training diverges.
+    pub(super) fn train(
+        &mut self,
+        schedule: &Schedule,
+        chapter: u64,
+        starts: &[(Checkpoint, Bytes)],
+        speed: &mut Speed,
+        workers: &dyn Workers,
+    ) -> Option<Vec<BranchEnd>> {
+        let plan = schedule.run_plan();
+        let loaded = std::mem::take(&mut self.state);
+        let is_loaded = !loaded.is_empty()
+            && loaded.into_iter().eq(starts.iter().map(|(start, _)| start.blob.hash));
+        if !is_loaded && self.sequential.resume(starts) != plan.chapter_start(chapter) {
+            return None;
+        }
+
+        let network = schedule.network();
+        let macs =
+            Vec::from_iter(network.shards().into_iter().map(|shard| network.step_macs(shard)));
+        let mut before = vec![plan.chapter_start(chapter); macs.len()];
+        let mut began = Instant::now();
+        let mut time_step = |done: &[u64]| {
+            // The first step of a branch would count the copying of the weights, which no other peer's speed does.
+            let mut work = 0;
+            for ((done, before), macs) in done.iter().zip(&before).zip(&macs) {
+                if done > before && !plan.ends_branch(*before) {
+                    work += macs;
+                }
+            }
+            if work > 0 {
+                speed.trained(work, began);
+            }
+            before.copy_from_slice(done);
+            began = Instant::now();
+            true
+        };
+
+        let losses = self.sequential.chapter_while(chapter, workers, &mut time_step).ok()??;
+        let ends = self.sequential.checkpoints();
+        self.state.extend(ends.iter().map(|(end, _)| end.blob.hash));
+        let new = ends.into_iter().filter(|(end, _)| end.step == plan.chapter_start(chapter + 1));
+        // A table has no loss.
+        let with_losses = new.zip(losses.into_iter().chain([0.0]));
+        Some(
+            with_losses
+                .map(|((end, bytes), loss)| BranchEnd::new((end.blob, bytes), loss))
+                .collect(),
+        )
     }
 }
 

@@ -13,7 +13,7 @@ use super::shared::{
     checks::{check_ending, thread_count},
     dry_run,
     error::CommandError,
-    protocol_config::protocol_config,
+    network::protocol_config,
     signals::Signals,
 };
 use crate::{

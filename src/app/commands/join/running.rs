@@ -11,12 +11,12 @@ use tokio::sync::mpsc;
 
 use crate::{
     app::{
+        child_process::GO,
         cli::JoinArgs,
         commands::shared::{
             error::CommandError,
             signals::{CONTROL_CAPACITY, Signals},
         },
-        own_program::GO,
     },
     env::Env,
     job::session::Recall,

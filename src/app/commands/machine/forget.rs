@@ -16,7 +16,7 @@ use crate::{
         view::line,
     },
     cache::owned_files::{self, Kind, Layout, OwnedFiles},
-    node::joining::network::defaults::default_folders,
+    node::joining::network::default_folders,
     project::Projects,
     store::StateDir,
     system::folders,

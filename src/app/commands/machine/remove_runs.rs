@@ -20,7 +20,7 @@ use crate::{
     cache::owned_files,
     env::Env,
     node::{
-        joining::{network::endpoint::Online, search::discover_runs},
+        joining::{network::Online, search::discover_runs},
         lifecycle::stopping::withdraw_recorded,
     },
     store::{

@@ -22,7 +22,7 @@ use crate::{
     job::check_out,
     model::{FileKind, Model, Which, check_transformers_folder},
     node::{
-        joining::{model_fetching::IfUnfinished, network::endpoint::Online},
+        joining::{model_fetching::IfUnfinished, network::Online},
         lifecycle::exporting::{Query, export},
     },
     store::kept::{

@@ -25,7 +25,7 @@ use crate::{
         Announcement, NodeError,
         description::preparation::prediction_announcement,
         features::{PhotoOwner, ServedModel},
-        joining::network::endpoint::Online,
+        joining::network::Online,
     },
     store::kept::catalogue::Catalogue,
     text::shown_path,

@@ -15,11 +15,11 @@ use ffp2p_net::{Allowed, Config, Secret};
 
 use super::error::CommandError;
 use crate::{
-    app::{cli::NetworkArgs, own_program::SECRET_VARIABLE},
+    app::{child_process::SECRET_VARIABLE, cli::NetworkArgs},
     env::Env,
     node::{
         JoinError,
-        joining::network::{defaults::machine_identity, endpoint::is_restricted},
+        joining::network::{is_restricted, machine_identity},
     },
     store::{Disk, Guard},
     text::shown_path,

@@ -9,6 +9,5 @@ pub(crate) mod event_sinks;
 pub(crate) mod job;
 pub(crate) mod kernel;
 pub(crate) mod network;
-pub(crate) mod protocol_config;
 pub(crate) mod run_notes;
 pub(crate) mod signals;

@@ -16,7 +16,7 @@ use super::shared::{
     dry_run,
     error::CommandError,
     event_sinks::event_sinks,
-    protocol_config::protocol_config,
+    network::protocol_config,
     run_notes::RunNotes,
     signals::Signals,
 };
@@ -32,7 +32,7 @@ use crate::{
     model::{Model, Which},
     node::{
         Control,
-        joining::network::{defaults::machine_identity, runtime::runtime},
+        joining::network::{machine_identity, runtime},
     },
     spec::{Placement, Spec},
     store::kept::catalogue::Catalogue,

@@ -10,13 +10,12 @@ use tokio::sync::mpsc;
 
 use crate::{
     app::{
-        child_process::ChildProcess,
+        child_process::{self, ChildProcess, SECRET_VARIABLE},
         cli::{NetworkArgs, NodeArgs},
         commands::{
             join::{HAS_SIBLINGS, SIBLING},
             shared::{error::CommandError, event_sinks::PREPARED_VARIABLE},
         },
-        own_program::{self, SECRET_VARIABLE},
     },
     events::{Event, Note, progress::Prepared},
     store::kept::opening::NONE,
@@ -127,7 +126,7 @@ fn cannot_start(error: std::io::Error) -> CommandError {
 
 fn command(launch: &Launch<'_>, number: usize) -> Result<Command, CommandError> {
     let Launch { args, spec, secret, prepared } = launch;
-    let mut command = own_program::command(&["join"]).map_err(cannot_start)?;
+    let mut command = child_process::command(&["join"]).map_err(cannot_start)?;
     command.args(["--new", "--json", "--exit-when-done", "--leave-on-eof"]);
     command.env(HAS_SIBLINGS, "1");
     command.env(PREPARED_VARIABLE, prepared.permille().to_string());

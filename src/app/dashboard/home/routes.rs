@@ -34,8 +34,8 @@ use super::{
 };
 use crate::{
     app::{
+        child_process,
         dashboard::{HOME, assets::serve_asset},
-        own_program,
     },
     data::MAX_FILE,
     env::Env,
@@ -212,7 +212,7 @@ fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), Page
         session.model(&project)?.save(&path)?;
     } else if let Some(run) = &asked.run {
         let store = find_kept(&kept_runs(Env::process()), run)?.folder.clone();
-        let mut command = own_program::command(&["export", "--store"]).map_err(failed)?;
+        let mut command = child_process::command(&["export", "--store"]).map_err(failed)?;
         let output = command
             .arg(store)
             .arg("--out")

@@ -19,9 +19,8 @@ use serde::Serialize;
 use super::{Host, PageError, sharing::note_fetch};
 use crate::{
     app::{
-        child_process::ChildProcess,
+        child_process::{self, ChildProcess, GO, SECRET_VARIABLE},
         dashboard::Logged,
-        own_program::{self, GO, SECRET_VARIABLE},
     },
     events::{Event, EventSink as _, progress::JobProgress},
     project::{Examples, Project, TrainingJob},
@@ -91,9 +90,9 @@ pub(super) fn run_name(project: &Project) -> String {
 
 fn command(job: &TrainingJob, audience: &Audience) -> io::Result<Command> {
     let Audience::Network { secret } = audience else {
-        return own_program::command(&["open", &format!("--train={}", job.project().name())]);
+        return child_process::command(&["open", &format!("--train={}", job.project().name())]);
     };
-    let mut command = own_program::command(&["join", "--new", "--json", "--leave-on-eof"])?;
+    let mut command = child_process::command(&["join", "--new", "--json", "--leave-on-eof"])?;
     command.arg(format!("--name={}", run_name(job.project())));
     command.arg("--store").arg(job.store()).args(job.given().to_flags());
     command.args(job.time().map(|time| format!("--time={}s", time.as_secs())));

@@ -2,20 +2,22 @@
 //!
 //! Rule: it escapes what it is given. Pipes never get its output, because scripts read theirs.
 
-mod counter;
 mod runs;
-mod table;
 
-use console::{Color, Style, Term, measure_text_width, style};
+use std::{fmt::Write, time::Duration};
+
+use console::{Alignment, Color, Style, Term, measure_text_width, pad_str, style, truncate_str};
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressState, ProgressStyle};
 use textwrap::{Options, WordSplitter};
 
-use super::output::{escaped, line, print};
-use crate::text::duration;
+use super::output::{escaped, is_capable, line, print};
+use crate::{
+    events::PROGRESS,
+    text::{duration, shown, thousands},
+};
 
 pub(crate) use super::output::is_terminal;
-pub(crate) use counter::Counter;
 pub(crate) use runs::{RunRow, run_table};
-pub(crate) use table::Table;
 
 /// Columns of a label, and of the gap after it.
 const LABEL: usize = 11;
@@ -130,6 +132,157 @@ pub(crate) fn progress_line(
     format!("{:>LABEL$}{:GAP$}{text}", style(label).cyan().bold(), "")
 }
 
+/// Words are not cut shorter than this, even if the table is then too wide.
+const MIN_COLUMN_WIDTH: usize = 10;
+
+/// Columns of words, and then columns of figures, under a header.
+#[derive(Debug)]
+pub(crate) struct Table<const N: usize> {
+    word_columns: usize,
+    /// The first row is the header.
+    rows: Vec<[String; N]>,
+}
+
+impl<const N: usize> Table<N> {
+    pub(crate) fn new(header: [&str; N], first_figure: &str) -> Self {
+        let word_columns = header.iter().take_while(|name| **name != first_figure).count();
+        Self { word_columns, rows: vec![header.map(str::to_owned)] }
+    }
+
+    pub(crate) fn push(&mut self, row: [String; N]) {
+        self.rows.push(row.map(|cell| shown(&cell).into_owned()));
+    }
+
+    /// Prints the table, unless it has only a header.
+    pub(crate) fn print(&self) {
+        if self.rows.len() > 1 {
+            print(&self.render(columns()));
+        }
+    }
+
+    fn widths(&self, columns: usize) -> [usize; N] {
+        let mut widths = std::array::from_fn(|column| {
+            self.rows.iter().map(|row| measure_text_width(&row[column])).max().unwrap_or(0)
+        });
+        let total = widths.iter().sum::<usize>() + GAP * (N - 1);
+        for _ in columns..total {
+            match widths[..self.word_columns].iter_mut().max() {
+                Some(widest) if *widest > MIN_COLUMN_WIDTH => *widest -= 1,
+                _ => break,
+            }
+        }
+        widths
+    }
+
+    fn render(&self, columns: usize) -> String {
+        let widths = self.widths(columns);
+        let mut text = String::new();
+        for (number, row) in self.rows.iter().enumerate() {
+            let cells = row.iter().enumerate().map(|(column, cell)| {
+                let side =
+                    if column < self.word_columns { Alignment::Left } else { Alignment::Right };
+                pad_str(&without_middle(cell, widths[column]), widths[column], side, None)
+                    .into_owned()
+            });
+            let line = style(Vec::from_iter(cells).join(&" ".repeat(GAP)));
+            text += &format!("{}\n", if number == 0 { line.bold() } else { line });
+        }
+        text
+    }
+}
+
+/// Cuts the middle out of a wide text, because long names of classes often differ only at their ends.
+fn without_middle(text: &str, width: usize) -> String {
+    if measure_text_width(text) <= width {
+        return text.to_owned();
+    }
+    let ends = text.char_indices().rev().map(|(at, _)| &text[at..]);
+    let end =
+        ends.take_while(|end| measure_text_width(end) <= width / 2).last().unwrap_or_default();
+    truncate_str(text, width - measure_text_width(end), "…").into_owned() + end
+}
+
+fn render_counter(label: &str, noun: &str, state: &ProgressState) -> String {
+    let mut figures = Vec::new();
+    let left = state.eta();
+    if !left.is_zero() {
+        figures.push(time_left(left.as_secs_f64()));
+    }
+    let all = state.len().unwrap_or(0);
+    figures.push(format!("{} of {} {noun}", thousands(state.pos()), thousands(all)));
+
+    let percent = (100.0 * state.fraction()) as u64;
+    progress_line(label, percent, &figures, Term::stderr().size().1.into())
+}
+
+/// A bar that counts finished items. Clones share it.
+/// It is drawn on standard error, if that is a terminal, because the command's results go to standard output.
+#[derive(Clone)]
+pub(crate) struct Counter {
+    bar: ProgressBar,
+    is_wanted: bool,
+    shares_terminal: bool,
+}
+
+impl Counter {
+    /// `noun` names the items, in the plural.
+    pub(crate) fn new(label: &'static str, noun: &'static str, is_wanted: bool) -> Self {
+        let style =
+            ProgressStyle::with_template("{line}").unwrap_or_else(|_| ProgressStyle::default_bar());
+        let bar = ProgressBar::hidden()
+            .with_style(style.with_key(
+                "line",
+                move |state: &ProgressState, out: &mut dyn Write| {
+                    let _ = out.write_str(&render_counter(label, noun, state));
+                },
+            ))
+            .with_finish(ProgressFinish::AndClear);
+        Self {
+            bar,
+            shares_terminal: Term::stdout().is_term(),
+            is_wanted: is_wanted && is_capable(&Term::stderr()),
+        }
+    }
+
+    /// Updates the count. A job of under a second shows nothing.
+    pub(crate) fn set(&self, done: u64, of: u64) {
+        if self.is_wanted && self.bar.is_hidden() && self.bar.elapsed() >= PROGRESS && done < of {
+            self.bar.set_draw_target(ProgressDrawTarget::stderr());
+        }
+        self.bar.update(|state| {
+            state.set_len(of);
+            state.set_pos(done);
+        });
+    }
+
+    /// Restarts the estimate, for when the count so far took no work.
+    pub(crate) fn forget_speed(&self) {
+        self.bar.reset_eta();
+    }
+
+    pub(crate) fn elapsed(&self) -> Duration {
+        self.bar.elapsed()
+    }
+
+    pub(crate) fn time_left(&self) -> Duration {
+        self.bar.eta()
+    }
+
+    /// Prints a line on standard output. Redrawing the bar is slow, so that happens only if they share a terminal.
+    pub(crate) fn line(&self, text: &str) {
+        if self.shares_terminal { self.above(|| line(text)) } else { line(text) }
+    }
+
+    /// Runs something that prints, without garbling the bar.
+    pub(crate) fn above(&self, print: impl FnOnce()) {
+        self.bar.suspend(print);
+    }
+
+    pub(crate) fn clear(&self) {
+        self.bar.finish_and_clear();
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -146,5 +299,24 @@ mod tests {
             "             /a/long-path/that-does-not/fit",
         ];
         assert_eq!(Vec::from_iter(console::strip_ansi_codes(&line.render(37)).lines()), expected);
+    }
+
+    #[test]
+    fn columns_line_up_and_only_words_are_cut() {
+        let mut table = Table::new(["CLASS", "RECALL"], "RECALL");
+        table.push(["猫", "100.0 %"].map(str::to_owned));
+        table.push(["a name that is too long", "7.5 %"].map(str::to_owned));
+        let expected = ["CLASS         RECALL", "猫           100.0 %", "a nam… long    7.5 %"];
+        assert_eq!(Vec::from_iter(console::strip_ansi_codes(&table.render(20)).lines()), expected);
+    }
+
+    #[test]
+    fn names_with_a_common_start_stay_apart() {
+        let names =
+            ["card_payment_not_recognised", "card_payment_not_refunded", "猫猫猫猫猫猫猫犬"];
+        assert_eq!(
+            names.map(|name| without_middle(name, 13)),
+            ["card_p…gnised", "card_p…funded", "猫猫猫…猫猫犬"]
+        );
     }
 }

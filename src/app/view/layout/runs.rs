@@ -2,7 +2,7 @@
 
 use ffp2p_proto::Hash;
 
-use super::table::Table;
+use super::Table;
 use crate::{
     env::Env,
     model::report::quality::Quality,

@@ -11,7 +11,7 @@ use ffp2p_proto::{
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::{manifest_pages::page, spool::Spool};
+use super::{manifest_page, spool::Spool};
 
 /// Tells whether these are the bytes of the piece with this number.
 pub(super) type Verifier<'a> = &'a (dyn Fn(usize, &[u8]) -> bool + Sync);
@@ -113,10 +113,9 @@ impl BlobSource for Incoming {
     }
 
     fn index(&self, file: BlobRef) -> Option<Bytes> {
-        self.with(
-            &file.hash,
-            |own| if own.is_set { page(&own.index, file) } else { own.index.clone() },
-        )
+        self.with(&file.hash, |own| {
+            if own.is_set { manifest_page(&own.index, file) } else { own.index.clone() }
+        })
     }
 
     fn image_width(&self, hash: &Hash) -> Option<usize> {

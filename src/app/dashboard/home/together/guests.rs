@@ -42,7 +42,7 @@ use crate::{
         },
         http::Server,
     },
-    node::joining::network::runtime::runtime,
+    node::joining::network::runtime,
     project::{Contributor, Kind, Project, ProjectError},
     system::naming::random_text,
 };

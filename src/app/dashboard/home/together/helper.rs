@@ -13,12 +13,11 @@ use serde_json::{Value, json};
 
 use crate::{
     app::{
-        child_process::ChildProcess,
+        child_process::{self, ChildProcess, SECRET_VARIABLE},
         dashboard::{
             Logged,
             home::{Host, PageError, error::failed, training::complaint},
         },
-        own_program::{self, SECRET_VARIABLE},
         view::error_in,
     },
     events::{Event, EventSink as _, Note, NoteKind},
@@ -180,7 +179,7 @@ impl Helper {
         host: &Host,
     ) -> Result<Self, PageError> {
         let mut command =
-            own_program::command(&["join", "--json", "--stop-on-eof"]).map_err(failed)?;
+            child_process::command(&["join", "--json", "--stop-on-eof"]).map_err(failed)?;
         command.args(target.flags()).args(&host.flags);
         if let Some(secret) = &secret {
             command.env(SECRET_VARIABLE, secret);

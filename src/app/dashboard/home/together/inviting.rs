@@ -14,7 +14,7 @@ use crate::{
         home::{PageError, session::Session},
         http::or_loopback,
     },
-    node::joining::network::defaults::on_any_port,
+    node::joining::network::on_any_port,
     project::{Init, Project},
     text::shown,
 };

@@ -14,7 +14,7 @@ use crate::{
         invitation::Member,
         joining::{
             discovery::{Discovery, FoundRun},
-            network::{defaults::on_any_port, runtime::runtime},
+            network::{on_any_port, runtime},
             search::discover_runs,
         },
     },
