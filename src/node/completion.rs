@@ -373,8 +373,9 @@ impl Completion {
         self.model?;
         let TaskContext { env, inputs, store, .. } = &*self.context;
         let spec = inputs.spec();
-        let get = |shard: ShardId| store.get(&self.ends.get(usize::from(shard.0))?.blob.hash);
-        Some(Model::assemble(env, spec, spec.network.steps, provenance, Which::Best, get))
+        Some(Model::assemble(env, spec, spec.network.steps, provenance, Which::Best, |shard| {
+            store.get(&self.ends.get(usize::from(shard.0))?.blob.hash)
+        }))
     }
 
     /// The final checkpoints, once the run is complete.

@@ -38,6 +38,7 @@ fn failed(error: std::io::Error) -> CommandError {
 }
 
 pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
+    let env = Env::process();
     let signals = Signals::listen()?;
     let programs = installer::collect(&args.add).map_err(CommandError::Usage)?;
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, args.port)).map_err(|error| {
@@ -48,9 +49,7 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
     let at = or_loopback(at);
     let searching = runtime()?;
     let mut network = args.network.visitor()?;
-    let find = async |network: &mut Config| {
-        find_joinable(Env::process(), network, args.run.as_deref()).await
-    };
+    let find = async |network: &mut Config| find_joinable(env, network, args.run.as_deref()).await;
     let run = match searching.block_on(unlocking(&mut network, find)) {
         Err(CommandError::NothingYet(_)) if args.run.is_none() => None,
         found => Some(found?),
@@ -73,7 +72,7 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
         Some(Joinable::Preparation(job)) => {
             format!("to join {}, paste the line for each machine's system", job.label())
         }
-        None if !Catalogue::of(Env::process()).solo_jobs(None).is_empty() => {
+        None if !Catalogue::of(env).solo_jobs(None).is_empty() => {
             format!("{TAKES_NO_HELP}. Machines that paste their line wait for that")
         }
         None => "no run was found; machines that paste their line wait for the next one".to_owned(),

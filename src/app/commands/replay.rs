@@ -20,12 +20,11 @@ pub(super) fn run(args: ReplayArgs) -> Result<(), CommandError> {
         line(curves_of(&log)?.trim_end());
         return Ok(());
     }
-    let print = |event: &Event| {
+    let mut dashboard = Dashboard::new(Box::new(|event: &Event| {
         if let Event::Note { message } = event {
             line(message);
         }
-    };
-    let mut dashboard = Dashboard::new(Box::new(print));
+    }));
     dashboard.serve(args.dashboard.as_deref())?;
     match dashboard.replay(&log)? {
         0 => {}

@@ -147,17 +147,13 @@ impl<'a> NetworkSource<'a> {
         sink: &mut dyn EventSink,
     ) -> Option<Bytes> {
         let mut network = self.network.cloned().or_else(self.usual_network)?;
-        let has_it = |spec: &Spec| {
-            let mut own = spec.networks_of_result().chain(initial_weights(spec));
-            own.any(|network| network.hash() == id.hash())
-        };
         let search = async {
             if runs.is_none() {
                 *runs = Some(discover_runs(env, &network).await.ok()?.runs);
             }
             let runs =
                 runs.iter().flatten().filter_map(|run| Some((run.id, run.spec.as_ref().ok()?)));
-            for (run, spec) in runs.filter(|(_, spec)| has_it(spec)).take(MAX_RUNS) {
+            for (run, spec) in runs.filter(|(_, spec)| uses_network(spec, id)).take(MAX_RUNS) {
                 aim(&mut network, run);
                 let run = run_info(spec, &network, None, None);
                 if let Ok(file) =
@@ -250,6 +246,12 @@ fn allowed_host(hub: &Hub) -> Result<String, Refusal> {
     }
 }
 
+fn uses_network(spec: &Spec, id: &BackboneId) -> bool {
+    spec.networks_of_result()
+        .chain(initial_weights(spec))
+        .any(|network| network.hash() == id.hash())
+}
+
 /// Makes sure that the backbone of a model is here, if it has one.
 pub(crate) fn load_backbone(
     env: &Env,
@@ -257,15 +259,15 @@ pub(crate) fn load_backbone(
     source: NetworkSource<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<(), JoinError> {
-    let load = |_: &mut dyn EventSink| {
+    with_backbone(env, source, sink, |_| {
         attach_frozen(env, spec)?;
         spec.form
             .backbone()
             .or(spec.form.text_encoder())
             .map(|id| Extractor::cached(env, id))
             .transpose()
-    };
-    with_backbone(env, source, sink, load).map(drop)
+    })
+    .map(drop)
 }
 
 /// Runs `work`; if it lacks a backbone, gets that and runs it again.

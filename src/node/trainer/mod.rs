@@ -58,7 +58,8 @@ impl Trainer {
         let (end, ended) = oneshot::channel();
         let shared = Arc::clone(&gate);
         let env = env.clone();
-        let work = move || {
+
+        std::thread::Builder::new().name("train".to_owned()).spawn(move || {
             let gate = &shared;
             gate.pool().inside(move || {
                 let Some(schedule) = schedule else {
@@ -72,9 +73,7 @@ impl Trainer {
             });
             // Fails if the node has stopped waiting.
             let _ = end.send(());
-        };
-
-        std::thread::Builder::new().name("train".to_owned()).spawn(work)?;
+        })?;
         Ok(Self { commands: Some(commands), ended: Some(ended), gate })
     }
 

@@ -34,6 +34,7 @@ use crate::{
 use ffp2p_files::output_file;
 
 pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
+    let env = Env::process();
     check_args(&args)?;
     let mut sink =
         Box::new(JobProgress::new(view::for_command(args.json, args.verbose)).after_a_second());
@@ -44,7 +45,7 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
         (None, Some(dir)) => from_store(dir, &args, &mut *sink)?,
         (None, None) => {
             let network = network.insert(args.network.visitor()?);
-            online = Online::start(Env::process(), network)?;
+            online = Online::start(env, network)?;
             online.block_on(from_anywhere(&args, network, &mut *sink))?
         }
     };
@@ -70,7 +71,7 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
             Note::about(Topic::Task, "preparing a head for transformers, which can take minutes"),
         );
     }
-    if let Some(caveat) = model.write_ordered(Env::process(), &args.out, format, &[])? {
+    if let Some(caveat) = model.write_ordered(env, &args.out, format, &[])? {
         view::remark(&caveat);
     }
     if let Some(path) = &args.trained_by {

@@ -12,7 +12,7 @@ use crate::{
     data::{BackboneId, Column, counted, kind_of, listed_names, rounded},
     events::{report_parts::Trainer, reports::Report},
     ff::Target,
-    model::{Model, ModelError, Trainers, trainers},
+    model::{Model, Trainers, trainers},
     spec::{Setting, Spec, has_listed_samples, name_of, typed_settings},
     text::{megabytes, shown, thousands},
 };
@@ -24,10 +24,9 @@ const MAX_CLASSES: usize = 20;
 const MAX_MACHINES: usize = 8;
 
 pub(crate) fn run(args: InspectArgs) -> Result<(), CommandError> {
-    let usage = |error: ModelError| CommandError::Usage(error.to_string());
     let model = load_model(&args.model)?;
     let trained = args.trained_by.as_deref().map(|path| trainers(path, &model.spec));
-    let trained = trained.transpose().map_err(usage)?;
+    let trained = trained.transpose().map_err(|error| CommandError::Usage(error.to_string()))?;
     if args.json {
         line(&report(&model, trained.as_deref()).to_json());
     } else {

@@ -97,14 +97,15 @@ fn restore_quick_model(
     args: &VerifyArgs,
     sink: &mut dyn EventSink,
 ) -> Result<(), CommandError> {
-    if args.data.is_none() && baseline_file(Env::process(), &tuning.spec).is_some() {
+    let env = Env::process();
+    if args.data.is_none() && baseline_file(env, &tuning.spec).is_some() {
         note(
             sink,
             "the quick model is compared with the run's copy; with --data, it is trained again too",
         );
         return Ok(());
     }
-    if refit_quick_model(Env::process(), tuning, &run_of(quick, args, sink)?) {
+    if refit_quick_model(env, tuning, &run_of(quick, args, sink)?) {
         return Ok(());
     }
     Err(CommandError::Failed(format!(
@@ -131,6 +132,7 @@ fn data_of(
     args: &VerifyArgs,
     sink: &mut dyn EventSink,
 ) -> Result<Data, CommandError> {
+    let env = Env::process();
     let spec = &model.spec;
     if let Some(named) = &args.data {
         let source: Source = named.parse()?;
@@ -139,12 +141,12 @@ fn data_of(
             .with_target(args.target.as_deref())?
             .with_label_columns(&args.repeated_target.label_columns);
         require_backbone_of_file(model)?;
-        let mut work = Compute::for_spec(Env::process(), spec, sink).without_index();
+        let mut work = Compute::for_spec(env, spec, sink).without_index();
         return Ok(surviving_changes(&mut work, &request.source, |work| {
             samples_of(work, spec, &request)
         })?);
     }
-    local_data(Env::process(), &spec.data)?.ok_or_else(|| {
+    local_data(env, &spec.data)?.ok_or_else(|| {
         let model = shown_path(&args.model);
         let kind = kind_of(&spec.data);
         CommandError::Usage(format!(

@@ -32,7 +32,7 @@ use crate::{
         },
         view::line,
     },
-    node::joining::network::runtime::runtime,
+    node::joining::network::runtime,
     project::Projects,
     text::shown_path,
 };

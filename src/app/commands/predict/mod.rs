@@ -61,14 +61,15 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     let mut sorting =
         args.sort.as_deref().map(|out| Sorting::begin(&model, &args, out)).transpose()?;
 
-    let inference = Inference::new(Env::process(), Arc::clone(&model), args.fast)?;
+    let env = Env::process();
+    let inference = Inference::new(env, Arc::clone(&model), args.fast)?;
     let sharing = if args.is_shared() {
         Some(Sharing::start(&model, &args, progress.gauge())?)
     } else {
         None
     };
     let watch = |count| progress.update(count);
-    let env = Env::process().interruptible();
+    let env = env.interruptible();
     let mut session = Session::new(&env, inference, pool, &watch);
     open_journal(&mut session, &args);
     if let Some(sharing) = &sharing {

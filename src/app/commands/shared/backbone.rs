@@ -13,7 +13,7 @@ use crate::{
     },
     backbone::{Backbone, initial_weights, weights_file},
     env::Env,
-    events::{Event, EventSink, notes::note},
+    events::{Event, notes::note},
     job::prepare_with_best_weights,
     model::Model,
     node::joining::backbone::{NetworkSource, load_backbone, with_backbone},
@@ -83,17 +83,19 @@ pub(crate) fn require_backbones_of_run(spec: &Spec, network: &Config) -> Result<
     let env = Env::process();
     load_backbone(env, spec, supply(Some(network)), &mut to_stderr)?;
     let of_quick = spec.baseline().map(|baseline| &baseline.backbone);
-    let load = |_: &mut dyn EventSink| of_quick.map(Backbone::cached).transpose();
-    Ok(with_backbone(env, supply(Some(network)), &mut to_stderr, load).map(drop)?)
+    with_backbone(env, supply(Some(network)), &mut to_stderr, |_| {
+        of_quick.map(Backbone::cached).transpose()
+    })?;
+    Ok(())
 }
 
 /// Makes sure that the pretrained weights from which a model was tuned are here, if they are on the hub.
 pub(crate) fn require_initial_weights(spec: &Spec) -> Result<(), CommandError> {
     let env = Env::process();
-    let load = |_: &mut dyn EventSink| {
+    with_backbone(env, supply(None), &mut to_stderr, |_| {
         initial_weights(spec).as_ref().map(|id| weights_file(env, id)).transpose()
-    };
-    Ok(with_backbone(env, supply(None), &mut to_stderr, load).map(drop)?)
+    })?;
+    Ok(())
 }
 
 pub(crate) fn to_stderr(event: &Event) {

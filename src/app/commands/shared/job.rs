@@ -10,7 +10,7 @@ use crate::{
     train::config::RunConfig,
 };
 
-/// Unlike a program's job, it may prompt and end the process.
+/// The job of a command. Unlike a program's job, it may prompt and end the process.
 pub(crate) fn command_job(config: RunConfig) -> Job {
     Job {
         may_download: Some(may_download),
@@ -21,7 +21,7 @@ pub(crate) fn command_job(config: RunConfig) -> Job {
 }
 
 impl NodeArgs {
-    /// With all threads of this process.
+    /// The job of these flags, with all threads of this process.
     pub(crate) fn job(&self, config: RunConfig) -> Job {
         Job {
             name: self.name.clone(),

@@ -16,8 +16,9 @@ impl NetworkArgs {
     pub(crate) fn listen(&self) -> Result<Vec<SocketAddr>, CommandError> {
         let addresses = self.listen.iter().map(|text| {
             ffp2p_net::parse_listen(text).ok_or_else(|| {
-                let text = format!("--listen {text}: write IP:PORT, and [IP]:PORT for IPv6");
-                CommandError::Usage(text)
+                CommandError::Usage(format!(
+                    "--listen {text}: write IP:PORT, and [IP]:PORT for IPv6"
+                ))
             })
         });
         addresses.collect()

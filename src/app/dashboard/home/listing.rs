@@ -53,8 +53,9 @@ fn step(step: &Step) -> Value {
 
 /// The projects, their models, and the models in other stored runs.
 pub(super) fn overview(session: &Session) -> Value {
+    let env = Env::process();
     let projects = session.projects().list();
-    let runs = kept_runs(Env::process());
+    let runs = kept_runs(env);
     let pulse = pulse(session, &projects);
     let listed = projects.iter().map(|project| {
         let classes = project.classes();
@@ -85,7 +86,7 @@ pub(super) fn overview(session: &Session) -> Value {
 
     let helping = session.helper().as_ref().map(Helper::overview);
     for run in runs.iter().filter(|run| run.is_complete() && !owned.contains(&run.id())) {
-        let summary = Summary::of(Env::process(), run);
+        let summary = Summary::of(env, run);
         let facts = summary.facts(Some(&run.spec));
         models.push(json!({
             "run": run.id().short(), "name": summary.name, "about": summary.in_words(&run.spec),

@@ -194,6 +194,7 @@ async fn download(
 
 /// Writes a download into a temporary folder, and opens it.
 fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), PageError> {
+    let env = Env::process();
     if !DOWNLOADS.contains(&asked.format.as_str()) {
         return Err(PageError::Usage(format!("choose one of {}", DOWNLOADS.join(", "))));
     }
@@ -211,7 +212,7 @@ fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), Page
     if let Some(project) = owner {
         session.model(&project)?.save(&path)?;
     } else if let Some(run) = &asked.run {
-        let store = find_kept(&kept_runs(Env::process()), run)?.folder.clone();
+        let store = find_kept(&kept_runs(env), run)?.folder.clone();
         let mut command = child_process::command(&["export", "--store"]).map_err(failed)?;
         let output = command
             .arg(store)
@@ -230,12 +231,7 @@ fn export(session: &Session, asked: &Parameters) -> Result<(File, TempDir), Page
     } else {
         let project = asked.project(session)?;
         let order: Vec<_> = project.classes().into_iter().map(|class| class.name).collect();
-        session.model(&project)?.write_ordered(
-            Env::process(),
-            &path,
-            FileKind::of(&path),
-            &order,
-        )?;
+        session.model(&project)?.write_ordered(env, &path, FileKind::of(&path), &order)?;
     }
     Ok((File::open(path).map_err(failed)?, folder))
 }

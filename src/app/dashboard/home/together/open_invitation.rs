@@ -300,11 +300,9 @@ impl OpenInvitation {
         let same = earlier.filter(|held| held.round.key == node.peer);
         let HeldRound { mut round, hold_ends } = same.unwrap_or_else(|| new_round(node, training));
 
-        let is_awaited = |member: &ConnectedMember| {
-            member.answered.as_ref() != Some(&round.key)
-                && (round.photos.contains_key(&member.id) || !member.has_photos)
-        };
-        if Instant::now() >= hold_ends || !self.members().iter().any(is_awaited) {
+        if Instant::now() >= hold_ends
+            || !self.members().iter().any(|member| is_awaited(member, &round))
+        {
             training.release();
         }
         round.has_begun = !training.is_held();
@@ -318,6 +316,11 @@ impl OpenInvitation {
         }
         HeldRound { round, hold_ends }
     }
+}
+
+fn is_awaited(member: &ConnectedMember, round: &Round) -> bool {
+    member.answered.as_ref() != Some(&round.key)
+        && (round.photos.contains_key(&member.id) || !member.has_photos)
 }
 
 fn new_round(node: Announced, training: &Training) -> HeldRound {
