@@ -6,7 +6,7 @@ use std::{borrow::Cow, env, io::Write};
 
 use console::Term;
 
-use super::{layout::StatusLine, printer::Log};
+use super::{layout::StatusLine, queue::Log};
 use crate::text::acts;
 
 const MIN_ROWS: u16 = 4;

@@ -13,7 +13,8 @@ use serde_json::json;
 
 use super::{
     output::{complain, line},
-    printer::{self, Item, Log, Sender, Style, queue},
+    printer::{self, Style},
+    queue::{Item, Log, Sender, queue},
 };
 use crate::events::{Event, EventSink, Note};
 
