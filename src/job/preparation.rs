@@ -14,7 +14,7 @@ use crate::{
         Announcement, JoinError, Network,
         description::preparation::{announcement, sharing_announcement},
         features::PhotoOwner,
-        joining::{backbone::NetworkSource, network::defaults::as_visitor},
+        joining::{backbone::NetworkSource, network::as_visitor},
     },
     spec::{Run, Spec},
     store::kept::{

@@ -15,14 +15,14 @@ use crate::{
     app::{
         cli::InviteArgs,
         dashboard::http::{or_loopback, serve},
-        installer::{programs, server},
+        installer::{self, server},
         view::line,
     },
     env::Env,
     node::{
         description::{contributing_line, preparation::Preparation},
         joining::{
-            network::runtime::runtime,
+            network::runtime,
             search::{Joinable, find_joinable},
         },
     },
@@ -38,8 +38,9 @@ fn failed(error: std::io::Error) -> CommandError {
 }
 
 pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
+    let env = Env::process();
     let signals = Signals::listen()?;
-    let programs = programs::collect(&args.add).map_err(CommandError::Usage)?;
+    let programs = installer::collect(&args.add).map_err(CommandError::Usage)?;
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, args.port)).map_err(|error| {
         CommandError::Usage(format!("--port {}: {error}; name another port", args.port))
     })?;
@@ -48,9 +49,7 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
     let at = or_loopback(at);
     let searching = runtime()?;
     let mut network = args.network.visitor()?;
-    let find = async |network: &mut Config| {
-        find_joinable(Env::process(), network, args.run.as_deref()).await
-    };
+    let find = async |network: &mut Config| find_joinable(env, network, args.run.as_deref()).await;
     let run = match searching.block_on(unlocking(&mut network, find)) {
         Err(CommandError::NothingYet(_)) if args.run.is_none() => None,
         found => Some(found?),
@@ -73,7 +72,7 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
         Some(Joinable::Preparation(job)) => {
             format!("to join {}, paste the line for each machine's system", job.label())
         }
-        None if !Catalogue::of(Env::process()).solo_jobs(None).is_empty() => {
+        None if !Catalogue::of(env).solo_jobs(None).is_empty() => {
             format!("{TAKES_NO_HELP}. Machines that paste their line wait for that")
         }
         None => "no run was found; machines that paste their line wait for the next one".to_owned(),

@@ -4,9 +4,7 @@ mod commands;
 mod compute_gate;
 mod input_cache;
 mod loaded_shard;
-mod merging;
 mod speed;
-mod whole_chapter;
 mod worker;
 
 use std::{
@@ -21,7 +19,7 @@ use std::{
 use ffp2p_proto::MAX_SHARDS;
 use tokio::sync::{mpsc, oneshot};
 
-use super::error::NodeError;
+use super::types::NodeError;
 use crate::{env::Env, train::schedule::Schedule};
 pub(super) use commands::{BranchEnd, Command, Merged, Reply};
 pub(super) use compute_gate::{ComputeGate, Scorer};
@@ -60,7 +58,8 @@ impl Trainer {
         let (end, ended) = oneshot::channel();
         let shared = Arc::clone(&gate);
         let env = env.clone();
-        let work = move || {
+
+        std::thread::Builder::new().name("train".to_owned()).spawn(move || {
             let gate = &shared;
             gate.pool().inside(move || {
                 let Some(schedule) = schedule else {
@@ -74,9 +73,7 @@ impl Trainer {
             });
             // Fails if the node has stopped waiting.
             let _ = end.send(());
-        };
-
-        std::thread::Builder::new().name("train".to_owned()).spawn(work)?;
+        })?;
         Ok(Self { commands: Some(commands), ended: Some(ended), gate })
     }
 
