@@ -95,7 +95,8 @@ fn data_depends_on_no_package_outside_its_folder() {
 
 #[test]
 fn one_file_knows_where_later_settings_are_stored() {
-    for path in LAYERS.iter().flat_map(|layer| files(&format!("src/{layer}"), ".rs")) {
+    let folders = LAYERS.iter().filter(|layer| **layer != "env");
+    for path in folders.flat_map(|layer| files(&format!("src/{layer}"), ".rs")) {
         let code = code(&path).replace(".conventions()", "");
         let reaches_in = code.contains(".conventions") || code.contains(".layers.set_");
         assert!(

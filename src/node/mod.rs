@@ -8,6 +8,7 @@ mod blobs;
 mod completion;
 pub(crate) mod description;
 mod driver;
+mod error;
 pub(crate) mod features;
 pub(crate) mod invitation;
 pub(crate) mod joining;
@@ -23,6 +24,8 @@ mod types;
 
 pub(crate) use blobs::BlobStore;
 pub use driver::Node;
+pub(crate) use error::MAX_MACHINES;
+pub use error::NodeError;
 pub use ffp2p_net::{Config as Network, Listen};
 pub use joining::{FoundRun, JoinError, Lan};
 pub(crate) use peers::{
@@ -32,7 +35,5 @@ pub(crate) use peers::{
 pub(crate) use reporting::{Names, time_shares};
 pub(crate) use sharing::Arrival;
 pub(crate) use shell::input_of;
-pub(crate) use types::MAX_MACHINES;
-pub use types::NodeError;
 pub use types::{Control, Ending, Settings};
 pub(crate) use types::{Inputs, Launch};

@@ -19,6 +19,7 @@ use super::{
     audit::Scope,
     blobs::{BlobStore, StoreEvent},
     completion::{Completion, TaskResult},
+    error::NodeError,
     peers::{
         bundles::Bundles,
         other_runs::{Answer, OtherRuns},
@@ -28,7 +29,7 @@ use super::{
     reporting::{Reporter, is_alone},
     sharing::{Arrival, FetchLog},
     trainer::{BranchEnd, Command, Merged, Reply, Trainer},
-    types::{Ending, NodeError},
+    types::Ending,
 };
 use crate::{
     events::{Note, Topic},

@@ -5,7 +5,8 @@ use ffp2p_proto::MAX_SHARDS;
 use super::{
     ActivationKind, Classifier, Features, Placement, Preset, Problem, SampleForm, Spec,
     SpecBuilder, SpecError,
-    canonical::{MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_EXTRA_LAG, MAX_WEIGHTS, weights},
+    bounds::{MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_EXTRA_LAG, MAX_WEIGHTS},
+    canonical::weights,
     name_of, resolution_of,
 };
 use crate::{

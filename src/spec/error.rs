@@ -3,7 +3,7 @@
 use ffp2p_proto::MAX_SHARDS;
 
 use super::{
-    canonical::{MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_EXTRA_LAG, MAX_WEIGHTS, SPEC_FORMAT},
+    bounds::{MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_EXTRA_LAG, MAX_WEIGHTS, SPEC_FORMAT},
     choices::default_feature_count,
 };
 use crate::{data::MAX_CLASSES, ff, ff::LinearProbe, text::megabytes};

@@ -5,8 +5,7 @@
 use serde::Deserialize;
 
 use super::{
-    ActivationKind, Classifier, ForeignSpecError, Placement, SampleForm, Spec,
-    canonical::SPEC_FORMAT,
+    ActivationKind, Classifier, ForeignSpecError, Placement, SampleForm, Spec, bounds::SPEC_FORMAT,
 };
 use crate::{
     data::{Conventions, Data, kind_of},

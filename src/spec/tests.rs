@@ -158,7 +158,7 @@ fn an_error_about_an_untrusted_spec_can_be_shown() {
     let text = Spec::from_canonical(strange.as_bytes()).unwrap_err().to_string();
     assert!(text.len() < 400 && !text.contains('\u{1b}'), "{text:?}");
     // The format is reported before any unknown field.
-    let next = canonical::SPEC_FORMAT + 1;
+    let next = bounds::SPEC_FORMAT + 1;
     let newer = format!("{{\"format\":{next},\"new\":1}}");
     let text = Spec::from_canonical(newer.as_bytes()).unwrap_err().to_string();
     assert!(text.contains(&format!("format {next}")) && text.contains("same version"), "{text}");

@@ -5,8 +5,7 @@
 use ffp2p_proto::MAX_SHARDS;
 
 use super::{
-    Classifier, Problem, Spec, SpecBuilder, SpecError,
-    canonical::{MAX_WEIGHTS, weights},
+    Classifier, Problem, Spec, SpecBuilder, SpecError, bounds::MAX_WEIGHTS, canonical::weights,
     check::require,
 };
 use crate::{

@@ -5,10 +5,7 @@ use std::{fs, path::Path};
 use ffp2p::{Event, Job, JobControl, JobError, Spec, spec::Features};
 
 use super::jobs::in_own_home;
-use crate::{
-    commands::{features::write_many_photos, tasks::write_houses},
-    nodes::texts::tickets,
-};
+use crate::commands::{features::write_many_photos, tasks::write_houses};
 
 fn encoder(name: &str) -> Features {
     Features::File(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encoders").join(name))
@@ -56,11 +53,12 @@ fn a_table_resumes_after_a_cancellation_at_each_check() {
 }
 
 #[test]
-#[ignore = "long: run by .ci/run"]
 fn texts_resume_after_a_cancellation_at_each_check() {
     in_own_home(|_| {
-        let folder = tickets(40, 4);
-        let job = Job::new(folder.path().join("tickets.csv"));
+        let rows =
+            (0..40).map(|row| format!("Hello, this is note number {row} of many;{}\n", row % 2));
+        fs::write("notes.csv", format!("message;label\n{}", String::from_iter(rows))).unwrap();
+        let job = Job::new("notes.csv");
         cancel_at_each_check(
             job.settings(Spec::builder().features(encoder("tiny-bert")).epochs(2)),
         );

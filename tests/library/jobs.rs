@@ -24,7 +24,9 @@ pub(crate) fn in_own_home(test: impl FnOnce(&Path)) {
     }
     let folder = backbone_and_photos();
     let mut child = Command::new(env::current_exe().unwrap());
-    child.args(["--include-ignored", "--exact", thread::current().name().unwrap()]).current_dir(&folder);
+    child
+        .args(["--include-ignored", "--exact", thread::current().name().unwrap()])
+        .current_dir(&folder);
     child.envs([FOLDER, "XDG_STATE_HOME", "XDG_CACHE_HOME"].map(|name| (name, folder.path())));
     let Outcome { code, out, err } = said(child);
     assert!(code == 0 && out.contains("1 passed"), "{out}{err}");

@@ -2,6 +2,7 @@
 
 mod board;
 mod brief;
+mod errors;
 pub(crate) mod layout;
 mod machines;
 mod output;
@@ -12,9 +13,10 @@ mod sinks;
 mod speed;
 
 pub(crate) use brief::saved_lines;
+pub use errors::complain;
+pub(crate) use errors::{error_in, is_complaint, remark, report};
 pub(crate) use layout::Counter;
-pub use output::complain;
-pub(crate) use output::{error_in, is_complaint, line, remark, report};
+pub(crate) use output::line;
 pub use queue::Log;
 pub(crate) use sentences::{sentence, time_spent, trained};
 pub use sinks::{JsonLines, TextView, for_stdout};

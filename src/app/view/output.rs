@@ -1,4 +1,4 @@
-//! Writes results to standard output, and errors and remarks to standard error.
+//! Writes to standard output.
 //!
 //! Rule: text from a file or a peer reaches a terminal only through [`escaped`]. A closed pipe is not an error.
 
@@ -6,7 +6,6 @@ use std::{borrow::Cow, env, io::Write};
 
 use console::Term;
 
-use super::{layout::StatusLine, queue::Log};
 use crate::text::acts;
 
 const MIN_ROWS: u16 = 4;
@@ -66,49 +65,6 @@ pub(super) fn escaped(text: &str) -> Cow<'_, str> {
         }
     }
     Cow::Owned(safe)
-}
-
-const PREFIX: &str = "ffp2p: ";
-const REMARK_PREFIX: &str = "note: ";
-
-/// Writes `lines` if standard error is a terminal, and otherwise `plain` after the program's name.
-fn write_labelled(mut to: impl Write, plain: &str, lines: &[StatusLine]) {
-    let text = if is_capable(&Term::stderr()) {
-        lines.iter().map(StatusLine::render_for_stderr).collect()
-    } else {
-        format!("{PREFIX}{}\n", escaped(plain))
-    };
-    // Standard error may be closed.
-    let _ = to.write_all(text.as_bytes());
-}
-
-/// Prints an error or a warning on standard error.
-pub fn complain(text: &str) {
-    write_labelled(std::io::stderr(), text, &[StatusLine::warning("Warning", text)]);
-}
-
-/// Says why the command ends.
-pub(crate) fn report(plain: &str, lines: &[StatusLine]) {
-    // A terminal may have echoed ^C there.
-    if is_capable(&Term::stderr()) {
-        let _ = Term::stderr().clear_line();
-    }
-    write_labelled(std::io::stderr(), plain, lines);
-}
-
-/// Prints something that is no error, above the board if there is one.
-pub(crate) fn remark(text: &str) {
-    write_labelled(Log, &format!("{REMARK_PREFIX}{text}"), &[StatusLine::note(text)]);
-}
-
-/// Whether another `ffp2p` wrote this line with [`complain`] or [`remark`].
-pub(crate) fn is_complaint(line: &str) -> bool {
-    line.starts_with(PREFIX)
-}
-
-/// The error that another `ffp2p` reported in this line.
-pub(crate) fn error_in(line: &str) -> Option<&str> {
-    line.strip_prefix(PREFIX).filter(|text| !text.starts_with(REMARK_PREFIX))
 }
 
 #[cfg(test)]

@@ -12,7 +12,8 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{
-    output::{complain, line},
+    errors::complain,
+    output::line,
     printer::{self, Style},
     queue::{Item, Log, Sender, queue},
 };

@@ -1,18 +1,12 @@
-//! The hub as the user's variables describe it, and the download of a file whose hash is known.
+//! The hub as the user's variables describe it.
 
-use std::{
-    io,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{path::PathBuf, time::Duration};
 
 use bytes::Bytes;
-use ffp2p_proto::Hash;
 
 use super::{
     environment::Environment,
-    failure::{self, DownloadError, OnProgress},
-    transfer::{PartialFile, Transfer, Wanted},
+    failure::{self, DownloadError},
 };
 use crate::{
     backbone::{encoders::tensor_index::WEIGHTS, hub_file::HubFile, weights::missing_networks},
@@ -105,44 +99,5 @@ impl Hub {
         snapshots.find_map(|snapshot| {
             models::read_verified(&self.env, &snapshot.path().join(file.name), file.blob)
         })
-    }
-
-    /// Downloads the file into the user's cache of models.
-    pub(crate) fn download(
-        &self,
-        file: &HubFile,
-        watch: &mut OnProgress<'_>,
-    ) -> Result<(), DownloadError> {
-        let target = models::model_path(&self.env, &file.blob.hash.to_string())?;
-        self.download_to(
-            file,
-            &target,
-            |bytes| models::keep_model(&self.env, file.blob, bytes),
-            watch,
-        )
-    }
-
-    /// `keep` writes the verified bytes to `target`, where other processes find them.
-    pub(super) fn download_to(
-        &self,
-        file: &HubFile,
-        target: &Path,
-        keep: impl FnOnce(&[u8]) -> io::Result<()>,
-        watch: &mut OnProgress<'_>,
-    ) -> Result<(), DownloadError> {
-        let mut partial = PartialFile::claim(self, target, watch)?;
-        if models::read_verified(&self.env, target, file.blob).is_none() {
-            let HubFile { repository, revision, name, blob, .. } = *file;
-            let wanted =
-                Wanted { repository, revision, name, size: blob.size, range: 0..blob.size };
-            let verify = |partial: &mut PartialFile| {
-                Ok(Some(partial.read(blob.size)?).filter(|bytes| Hash::of(bytes) == blob.hash))
-            };
-            let bytes = Transfer::new(self, &wanted, &mut partial, watch).run(verify)?;
-            // The disk may lack room for both files.
-            partial.clear()?;
-            keep(&bytes)?;
-        }
-        Ok(partial.clear()?)
     }
 }

@@ -11,6 +11,7 @@ use std::{
 };
 
 use ffp2p_files::{LockedFile, atomic_file::folder_of, create_private_folder, open_private_file};
+use ffp2p_proto::Hash;
 use url::Url;
 
 use super::{
@@ -19,7 +20,8 @@ use super::{
     request::{self, Answer, Part},
 };
 use crate::{
-    backbone::hub_file::address,
+    backbone::hub_file::{HubFile, address},
+    cache::models,
     data::disk_room,
     text::{megabytes, shown_path},
 };
@@ -34,6 +36,47 @@ pub(super) const MAX_REQUESTS: u32 = 200;
 pub(super) const FALLBACK_REVISION: &str = "main";
 
 const BUFFER_BYTES: usize = 64 << 10;
+
+impl Hub {
+    /// Downloads the file into the user's cache of models.
+    pub(crate) fn download(
+        &self,
+        file: &HubFile,
+        watch: &mut OnProgress<'_>,
+    ) -> Result<(), DownloadError> {
+        let target = models::model_path(&self.env, &file.blob.hash.to_string())?;
+        self.download_to(
+            file,
+            &target,
+            |bytes| models::keep_model(&self.env, file.blob, bytes),
+            watch,
+        )
+    }
+
+    /// `keep` writes the verified bytes to `target`, where other processes find them.
+    pub(super) fn download_to(
+        &self,
+        file: &HubFile,
+        target: &Path,
+        keep: impl FnOnce(&[u8]) -> io::Result<()>,
+        watch: &mut OnProgress<'_>,
+    ) -> Result<(), DownloadError> {
+        let mut partial = PartialFile::claim(self, target, watch)?;
+        if models::read_verified(&self.env, target, file.blob).is_none() {
+            let HubFile { repository, revision, name, blob, .. } = *file;
+            let wanted =
+                Wanted { repository, revision, name, size: blob.size, range: 0..blob.size };
+            let verify = |partial: &mut PartialFile| {
+                Ok(Some(partial.read(blob.size)?).filter(|bytes| Hash::of(bytes) == blob.hash))
+            };
+            let bytes = Transfer::new(self, &wanted, &mut partial, watch).run(verify)?;
+            // The disk may lack room for both files.
+            partial.clear()?;
+            keep(&bytes)?;
+        }
+        Ok(partial.clear()?)
+    }
+}
 
 /// A range of a file on the hub.
 pub(super) struct Wanted<'a> {

@@ -18,6 +18,7 @@ use tokio::{
 
 use super::{
     blobs::StoreEvent,
+    error::NodeError,
     peers::{
         announcement::JobShare,
         capacity::{Capacity, Seating},
@@ -29,7 +30,7 @@ use super::{
     reporting::is_alone,
     shell::Shell,
     trainer::Reply,
-    types::{Control, Ending, NodeError},
+    types::{Control, Ending},
 };
 use crate::{
     events::{Note, PROGRESS, Topic},
@@ -122,7 +123,7 @@ impl Node {
 
     /// Takes the peers that the same command started, whose first results need no check.
     pub(crate) fn siblings(&mut self) -> mpsc::Sender<ffp2p_proto::NodeId> {
-        let (sender, siblings) = mpsc::channel(super::types::MAX_MACHINES);
+        let (sender, siblings) = mpsc::channel(super::error::MAX_MACHINES);
         self.siblings = siblings;
         sender
     }

@@ -12,11 +12,12 @@ use super::Node;
 use crate::{
     env::Env,
     node::{
+        error::NodeError,
         joining::{
             JoinError,
             network::{JobRuntime, run_until_cancelled},
         },
-        types::{Control, NodeError},
+        types::Control,
     },
     system::control::{CONTROL_POLL, JobControl},
 };

@@ -19,6 +19,7 @@ use crate::{
         blobs::{BlobStore, StoreEvent},
         completion::{Completion, TaskContext},
         description::{about_absent_data, about_data, as_demonstration, run_info},
+        error::NodeError,
         joining::network::{is_restricted, start_node},
         peers::{
             announcement::JobShare,
@@ -33,7 +34,7 @@ use crate::{
         sharing::Serving,
         shell::Shell,
         trainer::{ComputeGate, Reply, Trainer},
-        types::{Inputs, Launch, NodeError, Settings},
+        types::{Inputs, Launch, Settings},
     },
     spec::{
         Run, Spec,

@@ -8,7 +8,7 @@ use crate::{
     data::DataError,
     env::Cancelled,
     model::ModelError,
-    node::types::NodeError,
+    node::error::NodeError,
     store::{StoreError, kept::KeptError},
     text::megabytes,
     train::config::{InputError, SpecArgsError},

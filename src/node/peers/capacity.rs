@@ -15,7 +15,7 @@ use ffp2p_proto::{
 };
 use tokio::{task::JoinSet, time::Instant};
 
-use crate::{node::types::MAX_MACHINES, train::sim::useful_machines};
+use crate::{node::error::MAX_MACHINES, train::sim::useful_machines};
 
 /// Maximum requests over the node's lifetime.
 const MAX_REQUESTS: usize = 4 * MAX_MACHINES;

@@ -19,7 +19,7 @@ use std::{
 use ffp2p_proto::MAX_SHARDS;
 use tokio::sync::{mpsc, oneshot};
 
-use super::types::NodeError;
+use super::error::NodeError;
 use crate::{env::Env, train::schedule::Schedule};
 pub(super) use commands::{BranchEnd, Command, Merged, Reply};
 pub(super) use compute_gate::{ComputeGate, Scorer};

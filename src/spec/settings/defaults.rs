@@ -6,7 +6,7 @@ use super::builder::{DEFAULT, SpecBuilder};
 use crate::{
     data::BYTE_CLASSES,
     ff::{Architecture, Delta, NetworkSpec, Objective, Precision, Rounding},
-    spec::{ActivationKind, SampleForm, Spec, canonical::SPEC_FORMAT},
+    spec::{ActivationKind, SampleForm, Spec, bounds::SPEC_FORMAT},
 };
 
 /// Widths of the layers after the input.

@@ -2,9 +2,7 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use ffp2p_files::output_file;
-
-use super::{metrics, worst};
+use super::{has_extension, metrics, save, worst};
 use crate::{
     app::{
         cli::EvalArgs,
@@ -331,13 +329,4 @@ fn worst_file(
     }
     all.sort_by(|one, other| other.confidence.total_cmp(&one.confidence));
     Ok(if has_extension(path, "csv") { mistakes::csv(&all, data) } else { mistakes::json(&all) })
-}
-
-pub(super) fn has_extension(path: &Path, extension: &str) -> bool {
-    path.extension().is_some_and(|own| own.eq_ignore_ascii_case(extension))
-}
-
-pub(super) fn save(path: &Path, bytes: &[u8]) -> Result<(), CommandError> {
-    output_file::replace(path, bytes)
-        .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(path))))
 }

@@ -1,6 +1,6 @@
 //! `ffp2p eval` for a model of labels or of a number.
 
-use super::eval::{has_extension, save};
+use super::{has_extension, save};
 use crate::{
     app::{
         cli::EvalArgs,

@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 
 use super::{
     PageError,
+    fetches::fetches,
     session::Session,
-    sharing::fetches,
     together::{helper::Helper, inviting},
     training::run_name,
 };

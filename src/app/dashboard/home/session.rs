@@ -4,7 +4,6 @@
 
 use std::{
     collections::VecDeque,
-    ffi::OsString,
     fs,
     path::{Path, PathBuf},
     sync::{
@@ -14,11 +13,10 @@ use std::{
 };
 
 use ffp2p_files::create_private_folder;
-use ffp2p_net::Secret;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::{
-    PageError,
+    Host, PageError,
     access::PASSWORD_LENGTH,
     error::{failed, refused},
     sharing::Trainer,
@@ -33,10 +31,7 @@ use crate::{
     app::dashboard::http::Server,
     env::Env,
     model::Model,
-    node::{
-        Network,
-        joining::backbone::{NetworkSource, load_backbone},
-    },
+    node::joining::backbone::{NetworkSource, load_backbone},
     project::{Project, Projects},
     system::naming::random_text,
     text::shown_path,
@@ -219,27 +214,5 @@ impl Session {
             )?;
         }
         Ok(Arc::clone(&loaded.insert(LoadedModel { state, model }).model))
-    }
-}
-
-/// What the page's server needs to know of the command that started it.
-#[derive(Clone, Debug)]
-pub(crate) struct Host {
-    /// The network flags for the processes that train.
-    pub(crate) flags: Vec<OsString>,
-    /// The secret of projects that have none of their own.
-    pub(crate) secret: Option<String>,
-    /// The network for looking around.
-    pub(crate) visitor: Network,
-    /// Decides whether the pretrained network of this description is downloaded.
-    pub(crate) may_download: fn(&str) -> bool,
-}
-
-impl Host {
-    /// The network for looking around, with another secret than the environment's if one is given.
-    pub(super) fn with_secret(&self, secret: Option<&str>) -> Result<Network, PageError> {
-        let secret = secret.map(Secret::derive).transpose();
-        let secret = secret.map_err(|error| PageError::Usage(error.to_string()))?;
-        Ok(Network { secret: secret.or(self.visitor.secret.clone()), ..self.visitor.clone() })
     }
 }

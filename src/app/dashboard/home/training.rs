@@ -16,7 +16,7 @@ use ffp2p_net::to_node_name;
 use parking_lot::Mutex;
 use serde::Serialize;
 
-use super::{Host, PageError, sharing::note_fetch};
+use super::{Host, PageError, fetches::note_fetch};
 use crate::{
     app::{
         child_process::{self, ChildProcess, GO, SECRET_VARIABLE},
