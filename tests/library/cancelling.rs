@@ -16,7 +16,7 @@ fn cancel_at_each_check(job: Job) {
     let job = job.threads(1).cache("attempt/cache").store("attempt/store");
     let whole = job.train(|_: &Event| ()).unwrap();
 
-    let mut completed = 0;
+    let mut is_complete = false;
     for check in 1.. {
         fs::remove_dir_all("attempt").unwrap();
         let control = JobControl::new();
@@ -28,18 +28,18 @@ fn cancel_at_each_check(job: Job) {
         }
 
         // Only the check after the last step comes too late to end the job.
-        assert_eq!(completed, 0, "the job went on after check {}", check - 1);
+        assert!(!is_complete, "the job went on after check {}", check - 1);
         match outcome {
-            Ok(_) => completed += 1,
+            Ok(model) => {
+                assert_eq!(model.hash(), whole.hash());
+                is_complete = true;
+            }
             Err(error) => assert!(matches!(error, JobError::Cancelled), "check {check}: {error}"),
         }
 
         let resumed = job.train(|_: &Event| ()).unwrap();
         assert_eq!(resumed.spec.run_id(), whole.spec.run_id(), "check {check}");
         assert_eq!(resumed.hash(), whole.hash(), "check {check}");
-        if let Some(p) = std::env::var_os("TRACE") {
-            fs::write(p, check.to_string()).unwrap();
-        }
     }
 }
 
