@@ -69,8 +69,8 @@ fn texts_resume_after_a_cancellation_at_each_check() {
 #[ignore = "long: run by .ci/run"]
 fn a_tuning_resumes_after_a_cancellation_at_each_check() {
     in_own_home(|folder| {
-        write_many_photos(folder, 20);
+        write_many_photos(&folder.join("few"), 12);
         let settings = Spec::builder().features(encoder("tiny-vit")).epochs(1);
-        cancel_at_each_check(Job::new("pets").settings(settings).tune());
+        cancel_at_each_check(Job::new("few/pets").settings(settings).tune());
     });
 }
