@@ -10,10 +10,12 @@ mod commands {
     mod answers;
     mod awake;
     mod before_training;
+    mod believable_scores;
     mod changing_photos;
     mod cli;
     mod data_sets;
     mod divergence;
+    mod dry_runs;
     pub(crate) mod features;
     mod growing_data;
     mod kernels;
@@ -27,6 +29,7 @@ mod commands {
     pub(crate) mod tasks;
     mod terminal;
     mod tuning;
+    mod typed_tables;
 }
 
 mod lan {

@@ -11,8 +11,8 @@ use super::{
     canonical::Spec, choices::Placement, form::SampleForm, settings::builder::SpecBuilder,
 };
 use crate::data::{
-    BackboneId, Background, Baseline, Conventions, Data, Details, Hints, Source, SplitPlan,
-    SplitRecord, Task, Tones, kind_of,
+    BackboneId, Background, Baseline, Conventions, Data, Declarations, Details, Hints, Source,
+    SplitPlan, SplitRecord, Task, Tones, kind_of,
 };
 use crate::{ff::Target, text::NameIndex};
 
@@ -348,8 +348,17 @@ impl SpecBuilder {
         let label = if self.label_columns.is_none() { hints.label } else { None };
         let label_columns =
             if is_same_task && self.target.is_none() { hints.label_columns } else { Vec::new() };
+        let recorded = hints.declared;
+        let declared = Declarations {
+            categorical: self.categorical.clone().unwrap_or(recorded.categorical),
+            missing: self.missing.clone().unwrap_or(recorded.missing),
+            label_separator: self.label_separator.clone().or(recorded.label_separator),
+            time_column: self.time_column.clone().or(recorded.time_column),
+            decimal: self.decimal.or(recorded.decimal),
+        };
 
         Hints {
+            declared,
             task,
             classes: if is_same_task { hints.classes } else { Vec::new() },
             label_columns: self.label_columns.clone().unwrap_or(label_columns),

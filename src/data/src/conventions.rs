@@ -9,7 +9,10 @@ use crate::{
     label::Label,
     picture::tones::{Tones, Window},
     shape::SampleKind,
-    source::choices::{GroupBy, LabelSource},
+    source::{
+        choices::{GroupBy, LabelSource},
+        declarations::Declarations,
+    },
     split::division::record::SplitRecord,
 };
 
@@ -101,6 +104,9 @@ pub struct Details {
     /// What stands between the labels in a cell of a multilabel set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub label_separator: Option<char>,
+    /// What the user has said about the columns.
+    #[serde(skip_serializing_if = "Declarations::is_empty")]
+    pub declared: Declarations,
     /// The columns of dates whose training cells did not show whether the day comes first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unordered_dates: Vec<String>,
@@ -147,6 +153,7 @@ static NO_DETAILS: Details = Details {
     group_by: None,
     label_columns: Vec::new(),
     label_separator: None,
+    declared: Declarations::NONE,
     unordered_dates: Vec::new(),
     percentages: Vec::new(),
     text_encoder: None,

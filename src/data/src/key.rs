@@ -118,7 +118,7 @@ mod tests {
     #[test]
     fn hints_keep_their_key() {
         assert_eq!(
-            Hints::default().cache_key(),
+            Hints { rules: Rules::V07, ..Hints::default() }.cache_key(),
             "Hints { label: None, classes: [], tones: None, rules: Current, ignored: [], is_detailed: false, \
              are_classes: false, labels: None, group_by: None, seen: {}, date_order: None, \
              unordered_dates: [], percentages: [] } stable"

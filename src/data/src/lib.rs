@@ -49,7 +49,7 @@ pub use set::{
 pub use shape::{SampleKind, Shape};
 pub use source::{
     MOST_DIGITS, Source,
-    choices::{DateOrder, GroupBy, LabelSource, SplitRule},
+    choices::{DateOrder, DecimalMark, GroupBy, LabelSource, SplitRule},
     reading::{Reading, Watch},
 };
 pub use store::rows::LostSampleError;
@@ -94,6 +94,7 @@ pub use crate::{
     set::{features::FeatureRow, manifest},
     source::{
         PRIVATE, UNKNOWN,
+        declarations::Declarations,
         hints::{Hints, TextColumns},
         kind_of,
         remark::Remark,

@@ -20,6 +20,9 @@ macro_rules! as_text {
     (COLUMNS, $value:expr) => {
         $value.join(",")
     };
+    (VALUES, $value:expr) => {
+        $value.join(",")
+    };
     ($other:ident, $value:expr) => {
         $value.to_string()
     };
@@ -31,6 +34,7 @@ macro_rules! parameter {
     (recipe, $placeholder:ident, $type:ty) => { spec::Recipe };
     ($name:ident, LIST, $type:ty) => { impl Into<$type> };
     ($name:ident, COLUMN, $type:ty) => { impl Into<$type> };
+    ($name:ident, TEXT, $type:ty) => { impl Into<$type> };
     ($name:ident, $other:ident, $type:ty) => { $type };
 }
 
@@ -146,6 +150,11 @@ macro_rules! builder {
                     task: (spec.task() != spec::Task::Classification).then(|| spec.task()),
                     label_columns: None,
                     ignore: None,
+                    categorical: None,
+                    missing: None,
+                    label_separator: None,
+                    time_column: None,
+                    decimal: None,
                     text: spec.form.has_texts().then(|| Column::text_names(&spec.form.table)),
                     group_by: None,
                     labels: None,

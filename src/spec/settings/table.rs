@@ -29,6 +29,27 @@ macro_rules! settings_table {
                 /// The columns of 0 and 1 that hold several labels, as a repeated `--target` names them.
                 label_columns(COLUMNS): Vec<String>, rule: "none";
             }
+            "Columns" {
+                /// Read these columns as categories, even if they hold numbers such as postcodes.
+                /// Separate their names with commas, or repeat the flag.
+                categorical(COLUMNS): Vec<String>, rule: "those of words, and those that the file declares";
+
+                /// Values that mean "missing", such as `-999`, or `price=0` for one column.
+                /// Separate them with commas, or repeat the flag. A row whose target is missing is left out. `tags=` says that an empty
+                /// cell of labels is missing, and `=a=b` names the value `a=b` in all columns.
+                missing(VALUES): Vec<String>, rule: "empty cells, `NA`, `null` and the like";
+
+                /// What stands between the labels in a cell, such as `;` or `' and '`.
+                /// `\n` is a line break. With `none`, a cell is one label.
+                label_separator(TEXT): String, rule: "detected";
+
+                /// The column of dates or numbers that orders the rows in time.
+                /// The latest rows are then the test split, and trials are validated on rows that are later than those they learn.
+                time_column(COLUMN): String, rule: "none: rows are held out at random";
+
+                /// The decimal mark in numbers such as `1.250`, where no cell of their column decides.
+                decimal(NAME): spec::DecimalMark, rule: "that of the other columns; beside a currency, three digits are thousands";
+            }
             "Unusual data" {
                 /// Train on all classes equally often, however many samples they have.
                 /// The model then finds more of a rare class, and raises more false alarms.

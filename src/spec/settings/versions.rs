@@ -69,7 +69,7 @@ const V06: Defaults = Defaults {
 };
 
 const V07: Defaults = Defaults {
-    rules: Rules::Current,
+    rules: Rules::V07,
     brief_text_trials: true,
     wide_language_survey: true,
     photos: PhotoDefaults {
@@ -83,8 +83,11 @@ const V07: Defaults = Defaults {
     },
 };
 
-const V08: Defaults =
-    Defaults { photos: PhotoDefaults { jpeg_features: true, ..V07.photos }, ..V07 };
+const V08: Defaults = Defaults {
+    rules: Rules::Current,
+    photos: PhotoDefaults { jpeg_features: true, ..V07.photos },
+    ..V07
+};
 
 impl DefaultsVersion {
     fn row(self) -> Defaults {

@@ -77,7 +77,7 @@ mod tests {
         let request = DataRequest {
             source: Source::DIGITS,
             reading: Reading::TO_TEST,
-            hints: Hints::default(),
+            hints: Hints { rules: crate::data::Rules::V07, ..Hints::default() },
         };
         assert_eq!(
             pixels(&request),

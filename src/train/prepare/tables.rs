@@ -106,16 +106,22 @@ fn read_without_texts(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<
     }
     drop(plain);
     let detailed = read(usual, true).unless_cancelled()?;
-    if usual == Rules::WITH_MORE_INPUTS || fits(&detailed) {
+    if fits(&detailed) {
         return detailed;
     }
 
-    // The width may count columns that were inputs up to version 0.6.0.
-    for is_detailed in [false, true] {
-        let earlier = read(Rules::WITH_MORE_INPUTS, is_detailed).unless_cancelled()?;
-        if fits(&earlier) {
-            let remark = Remark::Other("read as version 0.6.0 did, to fit --layers".to_owned());
-            return Ok(earlier?.with_remark(Some(remark)));
+    // The width may count the inputs that an earlier version made.
+    for (rules, version) in Rules::WITH_OTHER_INPUTS {
+        if rules >= usual {
+            continue;
+        }
+        for is_detailed in [false, true] {
+            let earlier = read(rules, is_detailed).unless_cancelled()?;
+            if fits(&earlier) {
+                let remark =
+                    Remark::Other(format!("read as version {version} did, to fit --layers"));
+                return Ok(earlier?.with_remark(Some(remark)));
+            }
         }
     }
     detailed

@@ -17,6 +17,8 @@ pub enum Rules {
     V03,
     /// Versions 0.4.0 to 0.6.0.
     V06,
+    /// Version 0.7.0.
+    V07,
     /// This version.
     #[default]
     Current,
@@ -24,10 +26,10 @@ pub enum Rules {
 
 impl Rules {
     /// The rules of all earlier versions, the latest first. A stored run may have been read by any of them.
-    pub const EARLIER: [Self; 4] = [Self::V06, Self::V03, Self::V02, Self::V01];
+    pub const EARLIER: [Self; 5] = [Self::V07, Self::V06, Self::V03, Self::V02, Self::V01];
 
-    /// The latest rules under which more of a table's columns became inputs than today.
-    pub const WITH_MORE_INPUTS: Self = Self::V06;
+    /// The rules under which a table had other inputs than today, with their versions, the latest first.
+    pub const WITH_OTHER_INPUTS: [(Self, &str); 2] = [(Self::V07, "0.7.0"), (Self::V06, "0.6.0")];
 
     /// The latest rules under which a project's features were split without regard to near copies.
     pub const WITH_UNGROUPED_FEATURES: Self = Self::V03;
@@ -57,7 +59,9 @@ impl Rules {
             Self::V02 => ("V02", &V02),
             Self::V03 => ("V03", &V03),
             Self::V06 => ("V06", &V06),
-            Self::Current => ("Current", &CURRENT),
+            // Version 0.7.0 wrote this name into its caches.
+            Self::V07 => ("Current", &V07),
+            Self::Current => ("V08", &CURRENT),
         }
     }
 }
@@ -135,6 +139,18 @@ pub(crate) struct Behaviour {
     pub(crate) orders_rows_by_value: bool,
     /// Rows are not held out together merely because they share a recurring sentence.
     pub(crate) splits_fixed_sentences: bool,
+    /// The lists, nulls, categories and time zones of a typed file are kept.
+    pub(crate) keeps_declared_types: bool,
+    /// Folders such as `year=2024` are the parts of one table.
+    pub(crate) joins_partitions: bool,
+    /// Of several columns of photos, `image` is learnt.
+    pub(crate) prefers_image_column: bool,
+    /// One notation has to explain every cell of a target, and no target is an input.
+    pub(crate) reads_whole_targets: bool,
+    /// A test split whose samples all have the same number, or the same labels, has only placeholders.
+    pub(crate) withholds_constant_tests: bool,
+    /// The test split, the folds and the calibration keep the same samples together.
+    pub(crate) has_one_grouping: bool,
 }
 
 impl Default for Behaviour {
@@ -179,6 +195,12 @@ const V01: Behaviour = Behaviour {
     labels_tests_by_list: false,
     orders_rows_by_value: false,
     splits_fixed_sentences: false,
+    keeps_declared_types: false,
+    joins_partitions: false,
+    prefers_image_column: false,
+    reads_whole_targets: false,
+    withholds_constant_tests: false,
+    has_one_grouping: false,
 };
 
 const V02: Behaviour = Behaviour {
@@ -214,7 +236,7 @@ const V06: Behaviour = Behaviour {
     ..V03
 };
 
-const CURRENT: Behaviour = Behaviour {
+const V07: Behaviour = Behaviour {
     reads_heic: cfg!(feature = "heic"),
     reads_parquet: true,
     reads_fasttext: true,
@@ -230,6 +252,16 @@ const CURRENT: Behaviour = Behaviour {
     orders_rows_by_value: true,
     splits_fixed_sentences: true,
     ..V06
+};
+
+const CURRENT: Behaviour = Behaviour {
+    keeps_declared_types: true,
+    joins_partitions: true,
+    prefers_image_column: true,
+    reads_whole_targets: true,
+    withholds_constant_tests: true,
+    has_one_grouping: true,
+    ..V07
 };
 
 #[cfg(test)]
@@ -270,17 +302,23 @@ mod tests {
                  skips_variants finds_inner_classes skips_unsure_folder",
             ),
             (
-                Rules::Current,
+                Rules::V07,
                 "Current",
                 "reads_parquet reads_fasttext unwraps_json_labels joins_shards lists_texts_like_photos \
                  trusts_valid_csv keeps_rows_that_fit weighs_label_columns chooses_regression \
                  finds_unlabelled labels_tests_by_list orders_rows_by_value splits_fixed_sentences",
             ),
+            (
+                Rules::Current,
+                "V08",
+                "keeps_declared_types joins_partitions prefers_image_column reads_whole_targets \
+                 withholds_constant_tests has_one_grouping",
+            ),
         ];
         let mut expected = BTreeSet::new();
         for (rules, key, added) in additions {
             expected.extend(added.split_whitespace().map(str::to_owned));
-            if rules == Rules::Current && cfg!(feature = "heic") {
+            if rules == Rules::V07 && cfg!(feature = "heic") {
                 expected.insert("reads_heic".to_owned());
             }
             assert_eq!(rules.key(), key);

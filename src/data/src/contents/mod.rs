@@ -13,7 +13,7 @@ use crate::{
         table::{Sheet, TableFile},
         tree::{FileTree, directory::PREVIEW_PHOTOS},
     },
-    label::targets::Task,
+    source::hints::Hints,
 };
 use names::Medium;
 use names::is_photo;
@@ -139,7 +139,7 @@ fn are_samples(path: &Path, photos: &[String], tables: &[&ListedFile]) -> bool {
 /// The text of a table's first rows, without the header: a chart may be named after a column or a class.
 fn first_rows(path: &Path, table: &ListedFile) -> String {
     let bytes = start_of(path, table, LIST_BYTES);
-    if let Ok(sheet) = Sheet::of_list(path, &bytes, Task::default()) {
+    if let Ok(sheet) = Sheet::of_list(path, &bytes, &Hints::default()) {
         let columns = sheet.names().len();
         let cells = 0..(sheet.rows() * columns).min(LIST_BYTES as usize);
         return cells.flat_map(|at| [sheet.cell(at / columns, at % columns), "\n"]).collect();

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use super::choices::{DateOrder, GroupBy, LabelSource, SplitRule};
+use super::{
+    choices::{DateOrder, GroupBy, LabelSource, SplitRule},
+    declarations::Declarations,
+};
 use crate::{
     compat::{Behaviour, Rules},
     conventions::Details,
@@ -58,6 +61,8 @@ pub struct Hints {
     pub has_inherited_inputs: bool,
     /// Whether the files are one machine's part of a federated run, and so may lack some of its classes.
     pub is_federated: bool,
+    /// What the user has said about the columns, now or in training.
+    pub declared: Declarations,
 }
 
 /// Which columns are read as free text.
@@ -79,6 +84,7 @@ impl Details {
     pub(crate) fn record_choices(&mut self, hints: &Hints) {
         self.labels = hints.labels;
         self.group_by.clone_from(&hints.group_by);
+        self.declared.clone_from(&hints.declared);
     }
 }
 
@@ -99,6 +105,7 @@ impl Hints {
             group_by: self.group_by.or_else(|| details.group_by.clone()),
             unordered_dates: details.unordered_dates.clone(),
             percentages: details.percentages.clone(),
+            declared: details.declared.clone(),
             ..self
         }
     }
@@ -128,10 +135,12 @@ impl Hints {
             is_federated: _,
             fast_decode: _,
             text: _,
+            declared,
         } = self;
 
         let tones = option_key(tones.as_ref().map(Tones::key));
         let rules = rules.key();
+        let declared = declared.key();
         let labels = option_key(labels.map(LabelSource::key));
         let group_by = option_key(group_by.as_ref().map(GroupBy::key));
         let date_order = option_key(date_order.map(DateOrder::key));
@@ -144,7 +153,7 @@ impl Hints {
             "Hints {{ label: {label:?}, classes: {classes:?}, tones: {tones}, rules: {rules}, \
              ignored: {ignored:?}, is_detailed: {is_detailed}, are_classes: {are_classes}, labels: {labels}, \
              group_by: {group_by}, seen: {seen:?}, date_order: {date_order}, \
-             unordered_dates: {unordered_dates:?}, percentages: {percentages:?} }}{rule}{task}"
+             unordered_dates: {unordered_dates:?}, percentages: {percentages:?} }}{rule}{task}{declared}"
         )
     }
 

@@ -1,6 +1,7 @@
 //! Where a data set comes from, and the table of file formats.
 
 pub(crate) mod choices;
+pub(crate) mod declarations;
 pub(crate) mod hints;
 mod parse;
 pub(crate) mod reading;

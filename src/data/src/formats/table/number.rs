@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, ops::Range};
 
-use super::dialect::parsed::{NUMBERS_READ, Parsed, SPLIT, WHOLE};
+use super::dialect::parsed::{ColumnType, NUMBERS_READ, Parsed, SPLIT, WHOLE};
 use crate::{
     formats::numeral::{Mark, Numeral, Plain},
     label::vocabulary::most_frequent,
@@ -42,8 +42,10 @@ impl Numbers {
             &mut |at| watch(SPLIT + (NUMBERS_READ - SPLIT) * (at + 1) / groups, WHOLE),
         )?;
         let (mut notations, values): (Vec<Notation>, Vec<_>) = found.into_iter().flatten().unzip();
-        for column in &table.numeric {
-            notations[*column].use_point();
+        for (column, notation) in notations.iter_mut().enumerate() {
+            if table.declared_type(column) == Some(ColumnType::Number) {
+                notation.use_point();
+            }
         }
 
         Notation::resolve(&mut notations, table.separator);

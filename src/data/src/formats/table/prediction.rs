@@ -98,7 +98,7 @@ impl<'a> PredictionInput<'a> {
         inputs: &'a [Column],
         hints: &'a Hints,
     ) -> Result<Self, DataError> {
-        let (sheet, findings) = questions::open(paths, out, inputs)?;
+        let (sheet, findings) = questions::open(paths, out, inputs, hints)?;
         Self::new(sheet, findings, inputs, hints)
     }
 

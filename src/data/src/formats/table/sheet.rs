@@ -26,10 +26,10 @@ use crate::{
     error::{DataError, unreadable},
     label::{
         columns::{Cells, OneHot},
-        targets::Task,
         vocabulary::{is_missing, loose_name},
     },
     limits::memory,
+    source::hints::Hints,
     summary::listed_names,
     text::shown,
 };
@@ -61,9 +61,9 @@ impl Sheet {
     }
 
     /// Reads a list of labels.
-    pub(crate) fn of_list(file: &Path, bytes: &[u8], task: Task) -> Result<Self, DataError> {
+    pub(crate) fn of_list(file: &Path, bytes: &[u8], hints: &Hints) -> Result<Self, DataError> {
         let content = Content::unpacked(file, bytes.to_vec(), bytes.len() as u64)?;
-        let expected = Expected { is_list: true, task, ..Expected::default() };
+        let expected = Expected::for_list(hints);
         Ok(Self::named(file, readers::parse(file, content, &expected, &mut |_, _| Ok(()))?))
     }
 

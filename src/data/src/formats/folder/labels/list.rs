@@ -14,7 +14,6 @@ use crate::{
         columns::{Cells, settled_groups},
         names::MAX_LABEL,
         splits::{Split, SplitColumn},
-        targets::Task,
         vocabulary::{is_id, is_missing, is_subject},
     },
     source::hints::Hints,
@@ -329,8 +328,8 @@ pub(super) struct Table {
 
 impl Table {
     /// An error completes the sentence "FILE ...".
-    pub(super) fn read(bytes: &[u8], task: Task) -> Result<Self, String> {
-        let sheet = Sheet::of_list("".as_ref(), bytes, task).map_err(|error: DataError| {
+    pub(super) fn read(bytes: &[u8], hints: &Hints) -> Result<Self, String> {
+        let sheet = Sheet::of_list("".as_ref(), bytes, hints).map_err(|error: DataError| {
             format!("cannot be read ({})", error.to_string().trim_start_matches([':', ',', ' ']))
         })?;
         let table = Self { first_sample: usize::from(sheet.header().is_some()), sheet };

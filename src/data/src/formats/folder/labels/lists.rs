@@ -64,12 +64,11 @@ impl<'a> Lists<'a> {
         let finder = Finder::new(images);
         let folders = NameIndex::new(folders);
         let locations: Vec<_> = files.iter().map(|file| &file.location).collect();
-        let task = hints.named_task().unwrap_or_default();
         let mut entries = 0;
         tree.read(&locations, &mut |at, bytes| {
             let table = bytes
                 .map_err(|_| "is damaged or too large".to_owned())
-                .and_then(|bytes| Table::read(bytes, task));
+                .and_then(|bytes| Table::read(bytes, hints));
             match table.and_then(|table| List::of(&table, &paths[at], &finder, &folders, hints)) {
                 Ok(list) => {
                     entries += list.entries.len();

@@ -12,7 +12,10 @@ use crate::{
     error::DataError,
     label::{columns::OneHot, targets::Task, vocabulary::loose_name},
     limits::{MAX_PIXELS, MAX_SET_SAMPLES},
-    source::hints::{Hints, TextColumns},
+    source::{
+        declarations::Declarations,
+        hints::{Hints, TextColumns},
+    },
     text::thousands,
 };
 
@@ -53,6 +56,7 @@ pub(crate) struct Expected {
     pub(crate) finds_text: bool,
     pub(crate) task: Task,
     pub(crate) behaviour: Behaviour,
+    pub(crate) declared: Declarations,
 }
 
 impl Expected {
@@ -82,6 +86,19 @@ impl Expected {
             finds_text: matches!(hints.text, TextColumns::Detected | TextColumns::Required),
             task,
             behaviour: *hints.behaviour(),
+            declared: hints.declared.clone(),
+        }
+    }
+
+    /// For a list of files and their labels. All versions have parsed its text alike.
+    pub(crate) fn for_list(hints: &Hints) -> Self {
+        let keeps_declared_types = hints.behaviour().keeps_declared_types;
+        Self {
+            is_list: true,
+            task: hints.named_task().unwrap_or_default(),
+            behaviour: Behaviour { keeps_declared_types, ..Behaviour::default() },
+            declared: hints.declared.clone(),
+            ..Self::default()
         }
     }
 
@@ -94,6 +111,16 @@ impl Expected {
         let column = loose_name(column);
         self.names.iter().chain(&self.label).any(|name| loose_name(name) == column)
     }
+}
+
+/// What a file declares a column to be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ColumnType {
+    /// The decimal mark is a point.
+    Number,
+    /// Strings, in a file that could have stored numbers.
+    Text,
+    Category,
 }
 
 #[derive(Debug)]
@@ -124,6 +151,10 @@ impl Parsed {
             numeric: BTreeSet::new(),
             remarks: Vec::new(),
         }
+    }
+
+    pub(crate) fn declared_type(&self, column: usize) -> Option<ColumnType> {
+        self.numeric.contains(&column).then_some(ColumnType::Number)
     }
 
     /// Replaces the columns of the classes by one last column `label`.

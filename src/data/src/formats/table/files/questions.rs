@@ -45,6 +45,7 @@ enum Question {
 
 struct Finder<'a> {
     inputs: &'a [Column],
+    hints: &'a Hints,
     out: Option<PathBuf>,
     findings: Findings,
 }
@@ -61,9 +62,11 @@ pub(in crate::formats::table) fn open(
     paths: &[PathBuf],
     out: Option<&Path>,
     inputs: &[Column],
+    hints: &Hints,
 ) -> Result<(Sheet, Findings), DataError> {
     let mut finder = Finder {
         inputs,
+        hints,
         out: out.and_then(|out| out.canonicalize().ok()),
         findings: Findings::default(),
     };
@@ -133,8 +136,11 @@ impl Finder<'_> {
     /// A table to test on comes first.
     fn table(&mut self, contents: &Contents<'_>) -> Result<Sheet, DataError> {
         let choice = contents.choose(true)?;
-        let expected =
-            Expected { is_question: true, ..Expected::new(None, self.inputs, &Hints::default()) };
+        let expected = Expected {
+            is_question: true,
+            declared: self.hints.declared.clone(),
+            ..Expected::new(None, self.inputs, &Hints::default())
+        };
         let read = |table: &Table| {
             Sheet::read(table, &expected, self.inputs, Threshold::PREDICTION, &mut |_, _| Ok(()))
         };

@@ -1,0 +1,51 @@
+//! What the user says about the columns of a table, or of a list of labels.
+//!
+//! Rule: a model records the declarations of its training, so that further files are read alike without a flag.
+
+use serde::{Deserialize, Serialize};
+
+use super::choices::DecimalMark;
+
+/// The user's declarations. Each is the value of the flag of its name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Declarations {
+    /// The columns whose cells are names, even if they look like numbers or dates.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub categorical: Vec<String>,
+    /// The cells that stand for an unknown value, each as `VALUE` or `COLUMN=VALUE`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<String>,
+    /// What stands between the labels in a cell; `none` if a cell is one label.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub label_separator: Option<String>,
+    /// The column that orders the rows in time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_column: Option<String>,
+    /// The decimal mark of the columns whose cells do not show it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub decimal: Option<DecimalMark>,
+}
+
+impl Declarations {
+    pub(crate) const NONE: Self = Self {
+        categorical: Vec::new(),
+        missing: Vec::new(),
+        label_separator: None,
+        time_column: None,
+        decimal: None,
+    };
+
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Self::NONE
+    }
+
+    /// Its text in the key of a cache. It is empty without declarations, as in the keys of earlier versions.
+    pub(crate) fn key(&self) -> String {
+        if self.is_empty() {
+            String::new()
+        } else {
+            serde_json::to_string(self).unwrap_or_default()
+        }
+    }
+}
