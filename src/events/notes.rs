@@ -119,10 +119,10 @@ fn with_headlines(mut found: Note, remarks: &[Remark]) -> Note {
     found
 }
 
-fn warnings(data: &Data) -> Event {
+pub(crate) fn warnings(remarks: &[Remark]) -> Event {
     Event::Warnings {
-        data: data.remarks().iter().filter_map(Remark::warning_about_data).collect(),
-        split: data.remarks().iter().filter_map(Remark::warning_about_split).collect(),
+        data: remarks.iter().filter_map(Remark::warning_about_data).collect(),
+        split: remarks.iter().filter_map(Remark::warning_about_split).collect(),
     }
 }
 
@@ -148,7 +148,7 @@ impl Told {
             sizes: [data.shape().train, data.shape().test],
             classes: data.names().to_vec(),
             remarks: data.remarks().to_vec(),
-            warnings: warnings(data),
+            warnings: warnings(data.remarks()),
         }
     }
 }

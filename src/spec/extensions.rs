@@ -36,6 +36,8 @@ pub(crate) struct NamedSettings {
     pub(crate) compact_photos: bool,
     /// The bytes of all photos, if they are stored as JPEG. Helpers check their room by it.
     pub(crate) jpeg_bytes: Option<u64>,
+    /// The calibration that the result may be no surer than, because the initial model may know the held-out samples.
+    pub(crate) calibration_limit: Option<Target>,
 }
 
 impl NamedSettings {
@@ -189,6 +191,12 @@ impl Spec {
         self.edit(|extensions| extensions.settings = settings.stored());
     }
 
+    /// Makes the calibration of its last steps no surer than that of `initial`.
+    pub(crate) fn limit_calibration(&mut self, initial: &Target) {
+        let calibration_limit = Some(self.target().uncalibrated().no_surer_than(initial));
+        self.set_named_settings(&NamedSettings { calibration_limit, ..self.named_settings() });
+    }
+
     /// A spec that reads the same files, and keeps their photos lossless.
     pub(crate) fn without_jpeg_photos(&self) -> Self {
         let mut spec = self.clone();
@@ -334,8 +342,18 @@ impl Spec {
         let classes = self.form.names(self.network.classes);
         let tones = Some(self.form.conventions.tones());
         let task = (self.task() != Task::Classification).then(|| self.task());
-        Hints { label, classes, tones, task, split: self.split_plan(), ..Hints::default() }
-            .with_details(self.extensions())
+        let number_size =
+            self.target().as_number().map(|scale| scale.mean().abs().max(scale.unit()));
+        Hints {
+            label,
+            classes,
+            tones,
+            task,
+            number_size,
+            split: self.split_plan(),
+            ..Hints::default()
+        }
+        .with_details(self.extensions())
     }
 }
 

@@ -63,6 +63,7 @@ impl SpecBuilder {
         let probe_init =
             settings.probe_init == Some(true) && data.sample_kind() != SampleKind::Photos;
         spec.set_named_settings(&NamedSettings {
+            calibration_limit: None,
             compact_photos: data.has_compact_photos() && !settings.is_federated(),
             jpeg_bytes: data.jpeg_bytes(),
             probe_init,

@@ -107,6 +107,9 @@ pub struct Details {
     /// What the user has said about the columns.
     #[serde(skip_serializing_if = "Declarations::is_empty")]
     pub declared: Declarations,
+    /// Whether the number that is learnt was written with a decimal comma.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_decimal_comma: bool,
     /// The columns of dates whose training cells did not show whether the day comes first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unordered_dates: Vec<String>,
@@ -154,6 +157,7 @@ static NO_DETAILS: Details = Details {
     label_columns: Vec::new(),
     label_separator: None,
     declared: Declarations::NONE,
+    has_decimal_comma: false,
     unordered_dates: Vec::new(),
     percentages: Vec::new(),
     text_encoder: None,

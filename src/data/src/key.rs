@@ -154,7 +154,7 @@ mod tests {
 
     #[test]
     fn lists_of_labels_keep_their_keys() {
-        let joined = Joining::detect(&["a;b"].into(), None, &BTreeSet::new());
+        let joined = Joining::detect(&["a;b"].into(), None, &BTreeSet::new(), &Hints::default());
         let forms = [
             TargetForm::Number,
             TargetForm::Joined(joined),

@@ -237,7 +237,11 @@ pub(in crate::model) fn result_target(
             Some(own.target.with_decision(&mean, own.held_out.truth()))
         }),
     };
-    found.unwrap_or_else(|| spec.target().clone()).or_interval_of(quick.as_ref())
+    let target = found.unwrap_or_else(|| spec.target().clone()).or_interval_of(quick.as_ref());
+    match spec.named_settings().calibration_limit {
+        Some(limit) => target.no_surer_than(&limit),
+        None => target,
+    }
 }
 
 #[cfg(test)]

@@ -28,6 +28,9 @@ pub(crate) const DATA: &str = "Data and length (part of the spec)";
 pub(crate) const HIDDEN: [&str; 5] =
     ["probe_fits", "split", "fast_decode", "late_fit", "compact_photos"];
 
+/// The keys of a spec file that take one value or a list, of texts or numbers.
+const LISTS: [&str; 2] = ["missing", "categorical"];
+
 macro_rules! parser {
     (NAME, $type:ty) => {
         choice::<$type>()
@@ -154,7 +157,30 @@ settings_table!(all_flags);
 pub(crate) fn read_toml(path: &Path) -> Result<SpecFlags, SpecArgsError> {
     let error = |reason: String| SpecArgsError::File { path: path.to_owned(), reason };
     let text = std::fs::read_to_string(path).map_err(|cause| error(cause.to_string()))?;
-    toml::from_str(&text).map_err(|cause| error(cause.to_string().trim().replace('\n', " ")))
+    parse_toml(&text).map_err(|cause| error(cause.to_string().trim().replace('\n', " ")))
+}
+
+/// The released field `target` holds one column, and `missing` holds texts, so other spellings are first brought to those.
+fn parse_toml(text: &str) -> Result<SpecFlags, toml::de::Error> {
+    let written: toml::Table = toml::from_str(text)?;
+    let mut table = written.clone();
+    if let Some(toml::Value::Array(targets)) = written.get("target") {
+        table.remove("target");
+        match &targets[..] {
+            [only] => table.insert("target".to_owned(), only.clone()),
+            _ => table.insert("label-columns".to_owned(), targets.clone().into()),
+        };
+    }
+    for key in LISTS {
+        let Some(value) = written.get(key) else { continue };
+        let items = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+        let texts =
+            items.iter().map(|item| item.as_str().map_or_else(|| item.to_string(), str::to_owned));
+        table.insert(key.to_owned(), Vec::from_iter(texts).into());
+    }
+
+    // Only an error in the text itself names its line.
+    if table == written { toml::from_str(text) } else { table.try_into() }
 }
 
 /// Further methods for `#[arg(...)]`.

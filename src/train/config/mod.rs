@@ -189,7 +189,12 @@ impl RunConfig {
     }
 
     /// These values, with the missing ones taken from `other`.
-    pub(crate) fn or(self, other: Self) -> Self {
+    pub(crate) fn or(self, mut other: Self) -> Self {
+        // One target and several are spellings of one setting.
+        if self.settings.target.is_some() || self.settings.label_columns.is_some() {
+            other.settings.target = None;
+            other.settings.label_columns = None;
+        }
         Self {
             data: self.data.or(other.data),
             init: self.init.or(other.init),

@@ -17,6 +17,9 @@ use crate::{
 /// A model's tensors, and the network with its optimiser state.
 const MODEL_COPIES: u64 = 4;
 
+/// So many new samples calibrate a continued model by themselves. Convolutions hold out an eighth, and an interval needs 19.
+const ENOUGH_NEW_SAMPLES: usize = 160;
+
 /// The model that a run starts from, and its file.
 pub(super) struct InitialModel<'a> {
     path: &'a Path,
@@ -105,7 +108,11 @@ pub(super) fn begin(
     }
 
     // A calibration must be fitted to the continued network. Trials of classes start from scratch, which keeps their run ids.
-    if run.spec.target().needs_validation() {
+    let minds_learnt =
+        settings.resolved_defaults().rules.has_one_grouping() && run.spec.split_record().is_some();
+    if run.spec.target().needs_validation() && minds_learnt {
+        run = calibrate(work, begin_with(run, path, file.into())?, settings, model.spec.target())?;
+    } else if run.spec.target().needs_validation() {
         run = work.select(begin_with(run, path, file.into())?, settings, Stage::Train)?;
         if keeps_heads {
             run.spec.set_target(less_confident(run.spec.target(), model.spec.target()));
@@ -121,7 +128,32 @@ pub(super) fn begin(
     }
 }
 
-/// The initial model may know the samples that trials hold out, so they cannot sharpen its answers or narrow its interval.
+/// Calibrates on the samples that are new to the initial model. If those are too few, the result is no surer than it was.
+fn calibrate(
+    work: &mut dyn Work<'_>,
+    mut run: Run,
+    settings: &SpecBuilder,
+    initial: &Target,
+) -> Result<Run, SpecArgsError> {
+    if let Some(data) = run.data.with_learnt_samples_kept()
+        && data.foldable_count() >= ENOUGH_NEW_SAMPLES
+    {
+        return Ok(renew_start(work.select(Run { data, ..run }, settings, Stage::Train)?)?);
+    }
+
+    // Trials from the initial weights would reward learning the held-out samples by heart, so they start from scratch.
+    let start = run.start.take();
+    run.spec.start = None;
+    run = work.select(run, settings, Stage::Train)?;
+    if run.spec.network.layers.is_convolutional() {
+        run.spec.limit_calibration(initial);
+    } else {
+        run.spec.set_target(run.spec.target().clone().no_surer_than(initial));
+    }
+    Ok(renew_start(Run { start, ..run })?)
+}
+
+/// The calibration of version 0.7.0. Trials may hold out what the initial model knows, so they cannot make it surer.
 fn less_confident(found: &Target, initial: &Target) -> Target {
     let wider = if interval_width(initial) > interval_width(found) { initial } else { found };
     wider.clone().without_affine()

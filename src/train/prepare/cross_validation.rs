@@ -117,7 +117,7 @@ impl CrossValidation {
         }
         // A class that lies in one fold would be wrong throughout, so its photos are dealt out one by one.
         let groups = (0..labels.len()).map(|at| {
-            if lonely.contains(&labels[at]) { u32::MAX - at as u32 } else { data.groups()[at] }
+            if lonely.contains(&labels[at]) { u32::MAX - 1 - at as u32 } else { data.groups()[at] }
         });
         let folds = folds(labels, &Vec::from_iter(groups), FOLDS).collect();
         let names: Vec<String> =

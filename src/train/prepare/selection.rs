@@ -273,7 +273,7 @@ fn folds_used(run @ Run { spec, data, .. }: &Run) -> usize {
     if (is_too_long(run) && !spec.target().needs_validation()) || data.shape().train < MIN_SAMPLES {
         return 0;
     }
-    let used = ENOUGH_SAMPLES.div_ceil(data.shape().train as usize / FOLDS);
+    let used = ENOUGH_SAMPLES.div_ceil(data.foldable_count().max(FOLDS) / FOLDS);
     used.min(ENOUGH_MACS.div_ceil(macs(spec).max(1)).min(FOLDS as u64) as usize)
 }
 

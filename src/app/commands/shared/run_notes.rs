@@ -9,7 +9,7 @@ use crate::{
     cache::Cache,
     data::{Remark, SplitRecord},
     env::Env,
-    events::{Event, EventSink, Note, NoteKind, Topic, progress::Gauge},
+    events::{Event, EventSink, Note, NoteKind, Topic, notes::warnings, progress::Gauge},
     ff::{Metric, Metrics},
     model::report::{
         classes::{ClassCounts, class_report},
@@ -48,6 +48,8 @@ pub(crate) struct RunNotes {
     comparison: Option<JoinHandle<String>>,
     /// The run whose last confusion matrix is still to be explained.
     unexplained: Option<Spec>,
+    /// The remarks on the data of that run, which a warning about its intervals joins.
+    remarks: Vec<Remark>,
     /// Whether the run is federated, and this machine has trained no step of it yet.
     has_unused_data: bool,
 }
@@ -61,6 +63,25 @@ fn baseline_in_words(Metrics { metrics, baseline, .. }: &Metrics) -> Note {
     let constant = format!("a constant answer has {}", metrics_in_words(baseline, 2));
     let Some(share) = metrics.get(&Metric::Coverage) else { return Note::new(constant) };
     Note::new(format!("{constant}; the 90 % intervals cover {}", percent(Some(*share))))
+}
+
+/// Says if the 90 % intervals cover another share of the test samples, by more than chance explains.
+pub(crate) fn coverage_warning(Metrics { samples, metrics, .. }: &Metrics) -> Option<String> {
+    const PROMISE: f64 = 0.9;
+    const TOLERANCE: f64 = 0.05;
+    const STANDARD_ERRORS: f64 = 3.0;
+
+    let share = *metrics.get(&Metric::Coverage)?;
+    let error = (PROMISE * (1.0 - PROMISE) / f64::from(*samples)).sqrt();
+    if (share - PROMISE).abs() <= TOLERANCE.max(STANDARD_ERRORS * error) {
+        return None;
+    }
+    let effect = if share < PROMISE {
+        "so they are too narrow for such samples (if related rows or a drift are the cause, train with --group-by or --time-column)"
+    } else {
+        "so they are wider than such samples need"
+    };
+    Some(format!("the 90 % intervals cover {} of the test samples, {effect}", percent(Some(share))))
 }
 
 /// A verdict that waits for the end of the run.
@@ -84,6 +105,7 @@ impl RunNotes {
             verdict: None,
             comparison: None,
             unexplained: None,
+            remarks: Vec::new(),
             has_unused_data: false,
         }
     }
@@ -127,6 +149,7 @@ impl RunNotes {
     /// Says at the end what the accuracy hides.
     pub(crate) fn explain_score(&mut self, run: &Run) {
         self.unexplained = (!run.data.is_drawn()).then(|| run.spec.clone());
+        self.remarks = run.data.remarks().to_vec();
         if run.data.shape().test == 0 {
             self.last.push(Note::new(NO_SCORE));
         } else if run.spec.split_record().is_some_and(SplitRecord::may_leak) {
@@ -248,6 +271,11 @@ impl EventSink for RunNotes {
         if let Event::FinalMetrics { test, .. } = event
             && self.unexplained.take().is_some()
         {
+            if let Some(warning) = coverage_warning(test) {
+                self.last.insert(0, Note::about(Topic::Warning, &warning));
+                self.remarks.push(Remark::Doubt(warning));
+                self.sink.on_event(&warnings(&self.remarks));
+            }
             self.last.insert(0, baseline_in_words(test));
         }
 

@@ -97,6 +97,22 @@ impl DatePart {
         Some((column, Self { part, is_day_first: word != words }))
     }
 
+    /// A number that grows with the date and the time of day, in this part's order of day and month.
+    pub(crate) fn moment(self, cell: &str) -> Option<f64> {
+        let [year, month, day, _, hour] =
+            parse(cell, self.is_day_first)?.map(Option::unwrap_or_default);
+        let mut moment = f64::from(((year * 13 + month) * 32 + day) * 24 + hour);
+
+        let clock = cell.split_once(':').map_or("", |(_, clock)| clock);
+        let digits =
+            clock.split(|sign: char| !sign.is_ascii_digit() && !":.".contains(sign)).next()?;
+        let mut parts = digits.split(':').map(|part| part.parse().unwrap_or(0.0));
+        for _ in ["minutes", "seconds"] {
+            moment = 60.0 * moment + parts.next().unwrap_or(0.0);
+        }
+        Some(moment)
+    }
+
     /// `None` if the cell is no date, and `Some(None)` if it is one without this part.
     pub(crate) fn read(self, cell: &str) -> Option<Option<f64>> {
         parse(cell, self.is_day_first).map(|parts| parts[self.part].map(f64::from))

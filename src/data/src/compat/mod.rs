@@ -39,6 +39,11 @@ impl Rules {
         self.behaviour().has_stable_split
     }
 
+    /// Whether a continued model is calibrated without the samples that it has learnt before.
+    pub fn has_one_grouping(self) -> bool {
+        self.behaviour().has_one_grouping
+    }
+
     /// Whether these are the rules of the first release, whose specs have a format of their own.
     pub fn is_legacy(self) -> bool {
         self == Self::V01

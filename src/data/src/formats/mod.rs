@@ -88,6 +88,7 @@ impl Source {
         }
 
         self.check_task(hints)?;
+        self.check_declared(hints)?;
         let trains_on_all = reading.share() == 0.0;
         let data = match self {
             Self::Digits { train, test, seed } => {
@@ -112,7 +113,28 @@ impl Source {
             data
         };
         let remark = if reading.test_only { None } else { data.constant_target_remark() };
-        Ok(data.with_remark(remark))
+        let of_test = data.constant_test_remark(reading.test_only);
+        Ok(data.with_remark(remark.or(of_test)))
+    }
+
+    /// Only tables have inputs in columns, and only they and lists of files have cells.
+    fn check_declared(&self, Hints { declared, .. }: &Hints) -> Result<(), DataError> {
+        let reason = match self {
+            Self::Csv { .. } => return Ok(()),
+            Self::Folder { .. }
+                if declared.categorical.is_empty() && declared.time_column.is_none() =>
+            {
+                return Ok(());
+            }
+            Self::Folder { .. } => "it is no table; leave out --categorical and --time-column",
+            Self::Digits { .. } | Self::Mnist { .. } | Self::Cifar10 { .. } | Self::Npz { .. } => {
+                if declared.is_empty() {
+                    return Ok(());
+                }
+                "it has no columns; leave out the flags that describe them, or name a table with --data"
+            }
+        };
+        Err(DataError::refused(self.to_string().as_ref(), reason.to_owned()))
     }
 
     /// Only tables and lists of files can have other targets than classes.

@@ -160,6 +160,11 @@ fn is_prefix(text: &str) -> bool {
         || PREFIXES.split(' ').any(|known| known == text.trim_end_matches('.'))
 }
 
+/// Whether a unit is a currency and nothing else.
+pub(super) fn is_money(unit: &str) -> bool {
+    !matches!(unit, "" | "%") && is_prefix(unit)
+}
+
 fn is_country(letters: &str) -> bool {
     letters.len() <= 3 && letters.bytes().all(|byte| byte.is_ascii_uppercase())
 }

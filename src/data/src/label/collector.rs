@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     columns::{flag, is_withheld},
+    doubts::{odd_label, spike, unlabelled_run},
     joined::Joining,
     names::MAX_LABEL,
     targets::{MAX_LABELS, MAX_TARGET_BYTES, Targets, Task},
@@ -11,11 +12,14 @@ use super::{
 use crate::{
     conventions::Details,
     limits::memory,
-    source::hints::Hints,
+    source::{hints::Hints, remark::Remark},
     text::{composed, shown, thousands},
 };
 
 const OTHER_COLUMN: &str = "choose another label column (--target COLUMN)";
+
+const SINGLE_LABELS: &str = "no sample has several labels (if it has a row for each, join those in one cell; \
+    --label-separator says what stands between labels, and --task classification learns one for each sample)";
 
 /// The squares of numbers up to this size, and of their reciprocals, can be summed.
 const MAX_MAGNITUDE: f64 = 1e90;
@@ -35,7 +39,7 @@ impl TargetForm {
     pub(crate) fn joined(cells: &BTreeSet<&str>, hints: &Hints) -> Self {
         let known = hints.classes.iter().map(String::as_str).collect();
         let cells = cells.iter().copied().filter(|cell| !is_withheld(cell)).collect();
-        Self::Joined(Joining::detect(&cells, hints.label_separator, &known))
+        Self::Joined(Joining::detect(&cells, hints.label_separator, &known, hints))
     }
 
     pub(crate) fn key(&self) -> String {
@@ -131,7 +135,7 @@ impl Collector {
         if self.names.len() > MAX_LABELS {
             let most = thousands(MAX_LABELS as u64);
             return Err(format!(
-                "more than {most} different labels; remove rare ones, or {OTHER_COLUMN}"
+                "more than {most} different labels; remove rare ones, say what separates them (--label-separator), or {OTHER_COLUMN}"
             ));
         }
         Ok(number)
@@ -152,6 +156,22 @@ impl Collector {
             }
         }
         Ok(())
+    }
+
+    /// Warnings about the targets of `column`, which has this form.
+    pub(crate) fn doubts(&self, form: &TargetForm, column: &str, test_only: bool) -> Vec<Remark> {
+        let mut doubts = Vec::from_iter(spike(self.numbers.clone(), column));
+        if !test_only {
+            let starts = [&0].into_iter().chain(&self.ends);
+            let sizes = Vec::from_iter(starts.zip(&self.ends).map(|(start, end)| end - start));
+            doubts.extend(unlabelled_run(&sizes, column));
+            if let TargetForm::Joined(joining) = form {
+                let are_single = self.names.len() > 1 && sizes.iter().all(|size| *size <= 1);
+                let odd = odd_label(self.names.keys(), joining.is_guessed);
+                doubts.extend(odd.or_else(|| are_single.then(|| SINGLE_LABELS.to_owned())));
+            }
+        }
+        doubts.into_iter().map(Remark::Doubt).collect()
     }
 
     /// The names of the labels, or that of the `column` of numbers, and the targets in the order of their arrival.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use super::vocabulary::{is_missing, is_spreadsheet_error};
 use crate::{
     source::hints::Hints,
-    text::{NameIndex, position, words},
+    text::{NameIndex, position, shown, words},
 };
 
 /// The rows from which a column is judged where that is costly.
@@ -77,9 +77,7 @@ impl<'a> Cells<'a> {
     /// Whether it may be one label of a multilabel set: it has a name, and says yes or no wherever it says anything.
     pub(crate) fn is_label_flag(&self, column: usize) -> bool {
         !self.header[column].is_empty()
-            && self.column(column).all(|cell| {
-                flag(cell).is_some() || is_missing(cell) || is_withheld(cell) || cell == "-1.0"
-            })
+            && self.column(column).all(|cell| flag(cell).is_some() || is_unknown_flag(cell))
             && self.column(column).any(|cell| flag(cell).is_some())
     }
 
@@ -165,6 +163,42 @@ pub(crate) fn flag(cell: &str) -> Option<bool> {
     } else {
         bit(cell)
     }
+}
+
+/// The first of a label's flags that says neither yes, no nor "unknown", and why that is refused. Each cell has its row.
+pub(crate) fn first_odd_flag<'a>(
+    mut cells: impl Iterator<Item = (usize, &'a str)> + Clone,
+    hints: &Hints,
+) -> Option<(usize, String)> {
+    if !hints.behaviour().reads_whole_targets || hints.tests_model() {
+        return None;
+    }
+    if let Some((row, cell)) =
+        cells.clone().find(|(_, cell)| flag(cell).is_none() && !is_unknown_flag(cell))
+    {
+        let cell = shown(cell);
+        return Some((
+            row,
+            format!(
+                "`{cell:.40}` is not 0 or 1, as each of several targets has to be; to learn a number, name one column, or \
+             leave out the rows that have it (--missing '{cell:.40}')"
+            ),
+        ));
+    }
+
+    if cells.clone().any(|(_, cell)| flag(cell) == Some(false)) {
+        return None;
+    }
+    let (row, _) = cells.find(|(_, cell)| flag(cell).is_none())?;
+    Some((
+        row,
+        "no cell says no, because an empty cell or -1 is unknown; write 0 or 1 in every row"
+            .to_owned(),
+    ))
+}
+
+fn is_unknown_flag(cell: &str) -> bool {
+    is_missing(cell) || is_withheld(cell) || cell == "-1.0"
 }
 
 /// Whether a cell says that its labels are unknown. An empty one says that there are none.

@@ -1,23 +1,37 @@
 //! Cells with several labels: `a;b`, or a list as JSON, Python or NumPy write it.
 //!
-//! Rule: a column has one separator. A sign that also occurs in names separates only where the cells show it.
+//! Rule: a column has one separator, and a list needs none. Unless the user declares it, it is the sign that explains
+//! the cells with the fewest labels. A sign that also occurs in names separates only where the cells show it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::text::composed;
+use super::{columns::bit, vocabulary::most_frequent};
+use crate::{source::hints::Hints, text::composed};
 
-/// Signs that hardly occur in a name. The readers of JSON and Parquet join a list with `|`.
+/// Signs that hardly occur in a name.
 const SURE: [char; 2] = [';', '|'];
 
 /// Signs that often do.
 const DOUBTFUL: [char; 4] = ['+', '#', '/', ' '];
 
+/// The signs that separate wherever they occur.
+const USUAL: [char; 3] = [';', '|', ','];
+
+/// The most frequent signs of a column that are tried as its separator.
+const MAX_SIGNS: usize = 16;
+
 const QUOTES: [char; 2] = ['\'', '"'];
 
 /// How the cells of a column hold their labels.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Joining {
     pub(crate) separator: Option<char>,
+    /// The user's separator, which overrides that. It is empty if a cell is one label.
+    declared: Option<String>,
+    /// Whether neither the user nor lists say where the labels end.
+    pub(super) is_guessed: bool,
+    /// Whether brackets keep a name whole, stray separators are dropped, and a list may have truth values.
+    is_careful: bool,
     /// Whether each cell has 0 or 1 for every label, as in `[0, 1, 0]`. The labels are then numbered from 0.
     is_multi_hot: bool,
 }
@@ -28,57 +42,154 @@ impl Joining {
         cells: &BTreeSet<&str>,
         recorded: Option<char>,
         known: &BTreeSet<&str>,
+        hints: &Hints,
     ) -> Self {
+        let declared = hints.declared.label_separator.as_deref().map(|text| match text {
+            "none" => String::new(),
+            _ => text.replace("\\n", "\n").replace("\\t", "\t"),
+        });
+        let is_careful = hints.behaviour().reads_whole_targets;
+        let mut joining = Self { declared, is_careful, ..Self::default() };
+
         let plain =
-            BTreeSet::from_iter(cells.iter().copied().filter(|cell| list_items(cell).is_none()));
-        let count = |sign: &char| plain.iter().filter(|cell| cell.contains(*sign)).count();
-        let occurs = |sign: &char| count(sign) > 0;
-        let may_separate =
-            |sign: &char| occurs(sign) && !known.iter().any(|name| name.contains(*sign));
-        let separator = recorded
-            .filter(occurs)
-            .or_else(|| SURE.into_iter().filter(occurs).max_by_key(count))
-            .or_else(|| may_separate(&',').then_some(','))
-            .or_else(|| {
-                DOUBTFUL
-                    .into_iter()
-                    .filter(may_separate)
-                    .find(|sign| separates(*sign, &plain, known))
-            });
-        let joining = Self { separator, is_multi_hot: false };
-        Self { is_multi_hot: joining.has_only_bits(cells, known), ..joining }
+            BTreeSet::from_iter(cells.iter().copied().filter(|cell| joining.list(cell).is_none()));
+        joining.is_guessed = joining.declared.is_none() && !plain.is_empty();
+        if joining.is_guessed {
+            let find = if is_careful { simplest_separator } else { first_separator };
+            joining.separator = recorded
+                .filter(|sign| plain.iter().any(|cell| cell.contains(*sign)))
+                .or_else(|| find(&plain, known));
+        }
+        joining.is_multi_hot = joining.has_only_bits(cells, known);
+        joining
     }
 
     /// Whether all cells have equally many items, each 0 or 1, with a place for every `known` label.
-    fn has_only_bits(self, cells: &BTreeSet<&str>, known: &BTreeSet<&str>) -> bool {
+    fn has_only_bits(&self, cells: &BTreeSet<&str>, known: &BTreeSet<&str>) -> bool {
         let length = cells.first().map_or(0, |cell| self.items(cell).len());
         length > 1
             && known.iter().all(|label| label.parse().is_ok_and(|place: usize| place < length))
             && cells.iter().map(|cell| self.items(cell)).all(|items| {
-                items.len() == length && items.iter().all(|item| item == "0" || item == "1")
+                items.len() == length
+                    && items
+                        .iter()
+                        .all(|item| bit(item).is_some() && (self.is_careful || item.len() == 1))
             })
     }
 
-    fn items(self, cell: &str) -> Vec<String> {
-        let items = list_items(cell).unwrap_or_else(|| {
-            cell.split(|sign| Some(sign) == self.separator).map(str::to_owned).collect()
-        });
+    fn list(&self, cell: &str) -> Option<Vec<String>> {
+        // R writes `c("a", "b")`.
+        list_items(if self.is_careful && cell.starts_with("c(") { &cell[1..] } else { cell })
+    }
+
+    fn items(&self, cell: &str) -> Vec<String> {
+        let items = self
+            .list(cell)
+            .unwrap_or_else(|| self.split(cell).into_iter().map(str::to_owned).collect());
         let filled = items.iter().map(|item| item.trim()).filter(|item| !item.is_empty());
         filled.map(|item| composed(without_zero_fraction(item))).collect()
     }
 
-    pub(crate) fn key(self) -> String {
-        let Self { separator, is_multi_hot } = self;
+    fn split<'a>(&self, cell: &'a str) -> Vec<&'a str> {
+        match self.declared.as_deref() {
+            Some("") => vec![cell],
+            Some(separator) => {
+                // With `><`, the cell `<a><b>` has half a separator at each end.
+                let cell =
+                    cell.trim_matches(|sign| "<>".contains(sign) && separator.contains(sign));
+                cell.split(separator).collect()
+            }
+            None if self.is_careful => split_carefully(cell, self.separator),
+            None => cell.split(|sign| Some(sign) == self.separator).collect(),
+        }
+    }
+
+    /// The hints have the rest.
+    pub(crate) fn key(&self) -> String {
+        let Self { separator, is_multi_hot, .. } = self;
         format!("Joining {{ separator: {separator:?}, is_multi_hot: {is_multi_hot} }}")
     }
 
-    pub(crate) fn labels(self, cell: &str) -> BTreeSet<String> {
+    pub(crate) fn labels(&self, cell: &str) -> BTreeSet<String> {
         let items = self.items(cell).into_iter();
         if !self.is_multi_hot {
             return items.collect();
         }
-        items.enumerate().filter(|(_, item)| item == "1").map(|(at, _)| at.to_string()).collect()
+        items
+            .enumerate()
+            .filter(|(_, item)| bit(item) == Some(true))
+            .map(|(at, _)| at.to_string())
+            .collect()
     }
+}
+
+/// Whether a character is no part of a word.
+pub(super) fn is_sign(letter: char) -> bool {
+    // The vowel signs of many scripts are not alphanumeric either, so beyond ASCII only known punctuation counts.
+    letter.is_whitespace()
+        || letter.is_ascii_punctuation()
+        || matches!(letter, '·' | '،' | '؛' | '\u{2010}'..='\u{205e}' | '、' | '。' | '・' | '！'..='／' | '：'..='＠' | '｜')
+}
+
+/// Splits outside brackets, as in `Pool (indoor, heated), Lift`, and drops other separators from the ends of the parts.
+fn split_carefully(cell: &str, separator: Option<char>) -> Vec<&str> {
+    let is_balanced = cell.matches('(').count() == cell.matches(')').count();
+    let mut depth = 0;
+    let parts = cell.split(|sign| {
+        depth += i32::from(sign == '(') - i32::from(sign == ')');
+        Some(sign) == separator && (depth <= 0 || !is_balanced)
+    });
+    parts.map(|part| part.trim().trim_matches(USUAL)).collect()
+}
+
+/// The sign that explains the cells with the fewest labels. Unusual signs count only where no usual one occurs.
+fn simplest_separator(cells: &BTreeSet<&str>, known: &BTreeSet<&str>) -> Option<char> {
+    let mut counts = BTreeMap::<char, usize>::new();
+    // A point between two labels would as well be a decimal point.
+    for sign in
+        cells.iter().flat_map(|cell| cell.chars()).filter(|sign| is_sign(*sign) && *sign != '.')
+    {
+        *counts.entry(sign).or_default() += 1;
+    }
+    counts.retain(|sign, _| !known.iter().any(|name| name.contains(*sign)));
+
+    let mut signs = Vec::from_iter(USUAL.into_iter().filter(|sign| counts.contains_key(sign)));
+    if signs.is_empty() {
+        signs.extend(counts.keys());
+        signs.sort_by_key(|sign| std::cmp::Reverse(counts[sign]));
+        signs.truncate(MAX_SIGNS);
+        signs.retain(|sign| separates(*sign, cells, known) && !has_conjunction(*sign, cells));
+    }
+    signs.into_iter().min_by_key(|sign| {
+        BTreeSet::from_iter(
+            cells
+                .iter()
+                .flat_map(|cell| split_carefully(cell, Some(*sign)))
+                .filter(|part| !part.is_empty()),
+        )
+        .len()
+    })
+}
+
+/// Whether one part is never at the end of a cell, and as frequent as the cells that have a middle, as `and` or `&` is.
+fn has_conjunction(sign: char, cells: &BTreeSet<&str>) -> bool {
+    let all = Vec::from_iter(cells.iter().map(|cell| Vec::from_iter(parts(cell, sign))));
+    let ends = BTreeSet::from_iter(
+        all.iter().flat_map(|parts| parts.first().into_iter().chain(parts.last())),
+    );
+    let inner = most_frequent(all.iter().flatten().filter(|part| !ends.contains(part)));
+    inner.is_some_and(|(_, count)| count >= all.iter().filter(|parts| parts.len() > 2).count())
+}
+
+/// The separator as version 0.7.0 chose it.
+fn first_separator(cells: &BTreeSet<&str>, known: &BTreeSet<&str>) -> Option<char> {
+    let count = |sign: &char| cells.iter().filter(|cell| cell.contains(*sign)).count();
+    let may_separate =
+        |sign: &char| count(sign) > 0 && !known.iter().any(|name| name.contains(*sign));
+    let sure = SURE.into_iter().filter(|sign| count(sign) > 0).max_by_key(count);
+    sure.or_else(|| may_separate(&',').then_some(',')).or_else(|| {
+        DOUBTFUL.into_iter().filter(may_separate).find(|sign| separates(*sign, cells, known))
+    })
 }
 
 /// Whether most cells with this sign consist of labels that also stand alone, or a few words combine freely.
@@ -89,7 +200,8 @@ fn separates(sign: char, cells: &BTreeSet<&str>, known: &BTreeSet<&str>) -> bool
     let vocabulary = BTreeSet::from_iter(cells.iter().flat_map(|cell| parts(cell, sign)));
     // Names such as `red car` and `blue van` also combine words, but always equally many.
     let lengths = BTreeSet::from_iter(cells.iter().map(|cell| parts(cell, sign).count()));
-    combinations * 2 > joined.len() || (lengths.len() > 2 && cells.len() > vocabulary.len())
+    combinations * 2 > joined.len()
+        || (DOUBTFUL.contains(&sign) && lengths.len() > 2 && cells.len() > vocabulary.len())
 }
 
 fn parts(cell: &str, sign: char) -> impl Iterator<Item = &str> {
@@ -196,7 +308,8 @@ mod tests {
 
     /// The labels of the first cell. Lines are cells.
     fn first(column: &str) -> String {
-        let joining = Joining::detect(&column.lines().collect(), None, &BTreeSet::new());
+        let joining =
+            Joining::detect(&column.lines().collect(), None, &BTreeSet::new(), &Hints::default());
         Vec::from_iter(joining.labels(column.lines().next().unwrap())).join("&")
     }
 
@@ -243,9 +356,12 @@ mod tests {
         assert_eq!(first("billing issue\nlogin issue\nbilling\nrefund"), "billing issue");
         assert_eq!(first("a x\na y\na z\nb x\nb y\nb z\nother"), "a x");
         let cells = BTreeSet::from(["a b"]);
-        assert_eq!(Joining::detect(&cells, Some(' '), &BTreeSet::new()).separator, Some(' '));
+        assert_eq!(
+            Joining::detect(&cells, Some(' '), &BTreeSet::new(), &Hints::default()).separator,
+            Some(' ')
+        );
         let cells = BTreeSet::from(["a, b"]);
-        assert_eq!(Joining::detect(&cells, None, &cells).separator, None);
+        assert_eq!(Joining::detect(&cells, None, &cells, &Hints::default()).separator, None);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 pub(crate) mod collector;
 pub(crate) mod columns;
+pub(crate) mod doubts;
 pub(crate) mod joined;
 pub(crate) mod names;
 pub(crate) mod splits;

@@ -11,6 +11,9 @@ use crate::{
 /// With more different numbers, a label may be a quantity.
 pub(crate) const MANY_LABELS: usize = 20;
 
+/// So many numbers with a single sample each may be a quantity too.
+const MIN_SINGLES: usize = 5;
+
 /// The length of a label in a list or a multilabel set, and of a header, which may be one.
 pub(crate) const MAX_LABEL: usize = 255;
 
@@ -134,13 +137,21 @@ pub(crate) fn regression_remark(column: &str, may_be_classes: bool) -> Remark {
 }
 
 /// Why a column with these labels, each with its number of samples, is refused as a quantity; `None` if it is not.
-pub(crate) fn quantity_refusal(column: &str, labels: &BTreeMap<String, usize>) -> Option<String> {
+pub(crate) fn quantity_refusal(
+    column: &str,
+    labels: &BTreeMap<String, usize>,
+    hints: &Hints,
+) -> Option<String> {
     // Leading zeros make a code.
     let number =
         |label: &String| label.parse::<i64>().ok().filter(|number| number.to_string() == *label);
     let is_named = |list| words(column).iter().any(|word| has_word(list, word));
     let count = labels.len();
-    if count <= MANY_LABELS || is_named(CLASS_WORDS) {
+    // Classes recur, while rare amounts among zeros do not.
+    let singles = labels.values().filter(|samples| **samples == 1).count();
+    let hardly_recur =
+        hints.behaviour().reads_whole_targets && singles >= MIN_SINGLES && singles * 2 > count;
+    if (count <= MANY_LABELS && !hardly_recur) || is_named(CLASS_WORDS) {
         return None;
     }
 
@@ -174,6 +185,7 @@ mod tests {
             quantity_refusal(
                 column,
                 &numbers.map(|number| (number.to_string(), count(number))).collect(),
+                &Hints::default(),
             )
             .is_some()
         };
@@ -193,7 +205,7 @@ mod tests {
         for pattern in ["#", "# g", "#,5", "$#", "-#.5kg"] {
             assert!(quantity_remark(&names(pattern)).is_some(), "{pattern}");
             let counts = names(pattern).into_iter().map(|name| (name, 3)).collect();
-            assert!(quantity_refusal("weight", &counts).is_some(), "{pattern}");
+            assert!(quantity_refusal("weight", &counts, &Hints::default()).is_some(), "{pattern}");
         }
         for pattern in ["0#", "n#", "#-#"] {
             assert_eq!(quantity_remark(&names(pattern)), None);

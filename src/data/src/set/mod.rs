@@ -8,6 +8,7 @@ mod pieces;
 mod samples;
 
 use std::{
+    collections::BTreeSet,
     fmt, io,
     panic::RefUnwindSafe,
     path::{Path, PathBuf},
@@ -36,7 +37,7 @@ use crate::{
         FileHash, Fingerprint, Sample,
         division::record::SplitPlan,
         fingerprint,
-        folds::{Folds, folds},
+        folds::{Folds, LEARNT, folds, folds_in_time},
     },
     store::{
         jpeg_rows::{JpegRows, JpegWriter},
@@ -55,6 +56,9 @@ const BATCH: usize = 32;
 
 /// Labels that the probes examine. Of more, some stand for all.
 const MAX_LABELS: usize = 16;
+
+/// So many test samples hardly have the same target by chance.
+const MIN_CONSTANT: usize = 10;
 
 /// An open data set; clones share its content.
 #[derive(Clone)]
@@ -486,6 +490,22 @@ impl Data {
         Some(Remark::Doubt(format!("{found} (add samples that differ)")))
     }
 
+    /// Warns of a test split whose samples all have the same target.
+    pub(crate) fn constant_test_remark(&self, test_only: bool) -> Option<Remark> {
+        let test = self.test_split();
+        let is_constant = match test.targets() {
+            Some(targets) => (0..self.names().len()).all(|output| targets.is_constant(output)),
+            // An evaluation may well be of one class.
+            None => {
+                !test_only
+                    && !self.is_drawn()
+                    && test.labels().windows(2).all(|pair| pair[0] == pair[1])
+            }
+        };
+        let text = "all test samples have the same target, so the score says little (if that is a placeholder, remove it)";
+        (is_constant && test.count() >= MIN_CONSTANT).then(|| Remark::Doubt(text.to_owned()))
+    }
+
     fn describe(&self, kind: Option<SampleKind>) -> String {
         let shape = &self.shape();
         let target = self.target_in_words();
@@ -528,9 +548,44 @@ impl Data {
     pub fn folds(&self, count: usize) -> Folds {
         let labels = self.train_split().labels();
         match self.groups.get(..labels.len()) {
+            Some(ranks) if self.conventions.details().declared.time_column.is_some() => {
+                folds_in_time(ranks, count).unwrap_or_else(|| folds(labels, ranks, count))
+            }
             Some(groups) => folds(labels, groups, count),
-            None => folds(labels, &Vec::from_iter(0..labels.len() as u32), count),
+            None => self.ungrouped_folds(count),
         }
+    }
+
+    /// Folds that part the groups, where those are too few. They still hold out nothing that an initial model has learnt.
+    #[doc(hidden)]
+    pub fn ungrouped_folds(&self, count: usize) -> Folds {
+        let labels = self.train_split().labels();
+        let own = (0..labels.len())
+            .map(|at| if self.groups.get(at) == Some(&LEARNT) { LEARNT } else { at as u32 });
+        folds(labels, &Vec::from_iter(own), count)
+    }
+
+    /// The set whose folds hold out nothing that the initial model has learnt, nor what belongs with that.
+    /// `None` if its record cannot tell.
+    #[doc(hidden)]
+    pub fn with_learnt_samples_kept(&self) -> Option<Self> {
+        let learnt =
+            self.conventions.details().split.as_ref()?.learnt_before(&self.fingerprints())?;
+        let mut groups = self.groups.get(..self.train_split().count())?.to_vec();
+        let kept = BTreeSet::from_iter(
+            groups.iter().zip(learnt).filter_map(|(group, is_learnt)| is_learnt.then_some(*group)),
+        );
+        for group in groups.iter_mut().filter(|group| kept.contains(group)) {
+            *group = LEARNT;
+        }
+        Some(self.clone().with_groups(groups))
+    }
+
+    /// The number of training samples that [`Data::folds`] may hold out.
+    #[doc(hidden)]
+    pub fn foldable_count(&self) -> usize {
+        let count = self.train_split().count();
+        count - self.groups.iter().take(count).filter(|group| **group == LEARNT).count()
     }
 
     /// Why a cross-validation on [`Data::folds`] may score too high.
@@ -539,10 +594,16 @@ impl Data {
         self.remarks.iter().find(|remark| matches!(remark, Remark::OneSeries(_)))
     }
 
-    /// Whether its test samples were held out at random, because its files have no test split.
+    /// Whether its test samples were held out, because its files have no test split.
     pub fn is_held_out(&self) -> bool {
         self.remarks.iter().any(|remark| {
-            matches!(remark, Remark::HeldOutImages | Remark::HeldOutRows | Remark::HeldOutSamples)
+            matches!(
+                remark,
+                Remark::HeldOutImages
+                    | Remark::HeldOutRows
+                    | Remark::HeldOutSamples
+                    | Remark::HeldOutLatest(_)
+            )
         })
     }
 
@@ -593,8 +654,9 @@ impl Data {
             [self.train_split().followed_by(self.test_split()), self.test_split().select(0..0)];
         self.content = self.with_splits(self.kind(), splits).content;
         // The rows of a test table have no groups yet.
-        let unused = self.groups.iter().max().map_or(0, |last| last + 1);
-        self.groups = self.groups.iter().copied().chain(unused..).take(count).collect();
+        let last = self.groups.iter().copied().max().unwrap_or(0);
+        let unused = (1..).map(|step| last.wrapping_add(step));
+        self.groups = self.groups.iter().copied().chain(unused).take(count).collect();
         self.test_rows = None;
         self.conventions.edit(|details| {
             details.split = Some(details.split.take().unwrap_or_default().with_share(0.0).into());

@@ -63,6 +63,10 @@ pub struct Hints {
     pub is_federated: bool,
     /// What the user has said about the columns, now or in training.
     pub declared: Declarations,
+    /// The usual size of the number that a model has learnt. It tells `1.400` from 1,400.
+    pub number_size: Option<f64>,
+    /// Whether the training wrote that number with a decimal comma.
+    pub has_decimal_comma: bool,
 }
 
 /// Which columns are read as free text.
@@ -106,6 +110,7 @@ impl Hints {
             unordered_dates: details.unordered_dates.clone(),
             percentages: details.percentages.clone(),
             declared: details.declared.clone(),
+            has_decimal_comma: details.has_decimal_comma,
             ..self
         }
     }
@@ -136,6 +141,8 @@ impl Hints {
             fast_decode: _,
             text: _,
             declared,
+            number_size: _,
+            has_decimal_comma: _,
         } = self;
 
         let tones = option_key(tones.as_ref().map(Tones::key));
@@ -181,6 +188,22 @@ impl Hints {
 
     pub(crate) fn with_task(&self, task: Task) -> Self {
         Self { task: Some(task), ..self.clone() }
+    }
+
+    /// Whether the files are read for a model that does not learn from them.
+    pub(crate) fn tests_model(&self) -> bool {
+        !self.classes.is_empty() && !self.has_inherited_inputs
+    }
+
+    /// The name of the number that a model has learnt, and its size in training.
+    pub(crate) fn target_size(&self) -> Option<(String, f64)> {
+        let is_used = self.behaviour().reads_whole_targets;
+        self.classes.first().cloned().zip(self.number_size).filter(|_| is_used)
+    }
+
+    /// Whether rows with equal inputs stay together. Runs with the ranked split keep their groups, and so their ids.
+    pub(crate) fn groups_by_inputs(&self) -> bool {
+        self.behaviour().has_one_grouping && self.splits_stably()
     }
 
     /// What messages call the quality of a model.

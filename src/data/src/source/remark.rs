@@ -30,6 +30,8 @@ pub enum Remark {
     HeldOutRows,
     /// A set without classes has no test split of its own.
     HeldOutSamples,
+    /// A table is tested on its latest rows, by this column.
+    HeldOutLatest(String),
     /// These classes are one series each, so even a cross-validation divides it. Empty for a set without classes.
     OneSeries(String),
     /// These classes have too few series for a test split, but enough for a cross-validation.
@@ -91,6 +93,7 @@ impl fmt::Display for Remark {
                 f.write_str("the test rows are held out of each class (--test-share)")
             }
             Self::HeldOutSamples => f.write_str("the test samples are held out at random (--test-share)"),
+            Self::HeldOutLatest(column) => write!(f, "the test rows are the latest by `{column}` (--test-share)"),
             Self::OneSeries(classes) | Self::FewSeries(classes) if classes.is_empty() => f.write_str(
                 "there are too few series of frames to hold one out, so the score may be too high (take four \
                  series or more)",

@@ -2,12 +2,16 @@
 
 use std::cmp::Reverse;
 
+use super::time::first_of_latest;
 use crate::label::{Label, class_sizes};
+
+/// The group of the samples that no fold holds out, because an initial model has learnt them.
+pub(crate) const LEARNT: u32 = u32::MAX;
 
 /// The samples that a model learns from, and those that it is then judged on, both in ascending order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fold {
-    /// The samples of all other folds.
+    /// The samples of all other folds, or in time of the earlier ones.
     pub learnt: Vec<u32>,
     /// The samples of this one.
     pub held_out: Vec<u32>,
@@ -18,6 +22,8 @@ pub struct Fold {
 pub struct Folds {
     fold_of: Vec<u32>,
     numbers: std::vec::IntoIter<u32>,
+    /// Whether the folds are numbered in time, and learn only from the earlier ones.
+    is_in_time: bool,
 }
 
 impl Iterator for Folds {
@@ -26,6 +32,7 @@ impl Iterator for Folds {
     fn next(&mut self) -> Option<Fold> {
         let number = self.numbers.next()?;
         let (held_out, learnt) = (0..self.fold_of.len() as u32)
+            .filter(|sample| !self.is_in_time || self.fold_of[*sample as usize] <= number)
             .partition(|sample| self.fold_of[*sample as usize] == number);
         Some(Fold { learnt, held_out })
     }
@@ -61,12 +68,13 @@ pub fn folds(labels: &[Label], groups: &[u32], count: usize) -> Folds {
     let class_of = |sample: u32| usize::from(labels[sample as usize]);
     let mut by_group: Vec<(u32, u32)> =
         groups.iter().copied().zip(0..labels.len() as u32).collect();
+    by_group.retain(|(group, _)| *group != LEARNT);
     by_group.sort_unstable();
     let mut members: Vec<_> = by_group.chunk_by(|(one, _), (other, _)| one == other).collect();
 
     // Large groups go first, so that the small ones can fill the gaps.
     members.sort_unstable_by_key(|group| (Reverse(group.len()), group[0].1));
-    let mut fold_of = vec![0; labels.len()];
+    let mut fold_of = vec![LEARNT; labels.len()];
     let mut dealt = vec![Dealt { counts: vec![0; count], least: 0, turn: 0 }; sizes.len()];
     for (number, group) in members.iter().enumerate() {
         // A group with several labels counts for its rarest class.
@@ -80,7 +88,25 @@ pub fn folds(labels: &[Label], groups: &[u32], count: usize) -> Folds {
     }
     let mut numbers = Vec::from_iter(0..count as u32);
     numbers.retain(|fold| dealt.iter().any(|class| class.counts[*fold as usize] > 0));
-    Folds { fold_of, numbers: numbers.into_iter() }
+    Folds { fold_of, numbers: numbers.into_iter(), is_in_time: false }
+}
+
+/// Cuts the later half of the samples into `count` folds, the latest first. `None` if all have the same rank in time.
+pub(crate) fn folds_in_time(ranks: &[u32], count: usize) -> Option<Folds> {
+    let mut sorted =
+        Vec::from_iter(ranks.iter().filter(|rank| **rank != LEARNT).map(|rank| *rank as usize));
+    sorted.sort_unstable();
+    let shares = (1..=count).map(|folds| folds as f64 / (2 * count) as f64);
+    let starts = Vec::from_iter(shares.map(|share| first_of_latest(&sorted, share)));
+
+    let mut fold_of = Vec::with_capacity(ranks.len());
+    for &rank in ranks {
+        let begun = starts.iter().filter(|start| rank != LEARNT && **start <= rank as usize);
+        fold_of.push(begun.count() as u32);
+    }
+    let numbers =
+        Vec::from_iter((1..=count as u32).rev().filter(|number| fold_of.contains(number)));
+    (!numbers.is_empty()).then(|| Folds { fold_of, numbers: numbers.into_iter(), is_in_time: true })
 }
 
 #[cfg(test)]

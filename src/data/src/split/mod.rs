@@ -13,6 +13,7 @@ mod leaks;
 pub(crate) mod photos;
 pub(crate) mod subjects;
 pub(crate) mod thumbnail;
+pub(crate) mod time;
 mod union_find;
 
 use std::collections::BTreeMap;

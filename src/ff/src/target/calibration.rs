@@ -175,6 +175,17 @@ impl Target {
         self
     }
 
+    /// This target with an interval at least as wide as that of `other`, and without sharpened logits.
+    /// It is for a model that may have learnt its held-out samples before.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn no_surer_than(mut self, other: &Self) -> Self {
+        if let (Self::Number(own), Self::Number(other)) = (&mut self, other) {
+            own.widen_to(other);
+        }
+        self.without_affine()
+    }
+
     /// The target as training sees it.
     #[doc(hidden)]
     #[must_use]

@@ -58,6 +58,11 @@ pub(super) struct Interval {
 }
 
 impl Interval {
+    /// The width around an output that lies `span` above the least.
+    fn width(self, span: f32) -> f32 {
+        (self.factors[1] - self.factors[0]) * (1.0 + self.growth * span)
+    }
+
     fn is_sound(self) -> bool {
         let Self { factors: [low, high], growth } = self;
         low.is_finite() && high.is_finite() && low <= high && growth.is_finite() && growth >= 0.0
@@ -202,6 +207,21 @@ impl NumberScale {
                 .map(f64::from)
                 .map(|factor| [1.0 + factor * growth, factor * (1.0 - growth * least)]),
         )
+    }
+
+    /// Takes the interval of `other`, whatever its scale, if that is wider around the mean.
+    pub(super) fn widen_to(&mut self, other: &Self) {
+        let Some(Interval { factors, growth }) = other.interval else { return };
+        // The bounds of `other` grow from its own least number on.
+        let spread = other.unit + f64::from(growth) * (self.least - other.least).max(0.0);
+        let ratio = (spread / self.unit) as f32;
+        let moved =
+            Interval { factors: factors.map(|factor| factor * ratio), growth: growth / ratio };
+
+        let span = ((self.mean - self.least) / self.unit) as f32;
+        if moved.is_sound() && self.interval.is_none_or(|own| own.width(span) < moved.width(span)) {
+            self.interval = Some(moved);
+        }
     }
 
     /// A conformal interval (Lei et al. 2018), with the growth that has the best interval score. Too few samples give none.

@@ -6,7 +6,7 @@ use super::freeze_weights;
 use crate::{
     backbone::{FeaturesError, blob_of},
     cache::models::keep_model,
-    data::{BYTE_CLASSES, BackboneId, Baseline, Data, Fold, counted, folds, label::class_sizes},
+    data::{BYTE_CLASSES, BackboneId, Baseline, Data, Fold, counted, label::class_sizes},
     env::{Cancelled, Env},
     events::{Note, Stage, Topic},
     ff::Inline,
@@ -299,9 +299,10 @@ fn enough_photos(photos: usize, classes: usize, is_averaged: bool) -> usize {
 /// The validation photos. Those that belong together stay on one side, unless such groups are too large or too few for that.
 pub(super) fn held_out_fold(data: &Data, is_averaged: bool) -> Option<Fold> {
     let labels = data.train_split().labels();
-    let enough = enough_photos(labels.len(), data.shape().classes, is_averaged);
-    let count = FOLDS.max(labels.len() / enough);
-    let wanted = labels.len().div_ceil(count);
+    let foldable = data.foldable_count();
+    let enough = enough_photos(foldable, data.shape().classes, is_averaged);
+    let count = FOLDS.max(foldable / enough);
+    let wanted = foldable.div_ceil(count);
     let sizes = class_sizes(labels.iter().copied());
 
     let suits = |Fold { held_out, .. }: &Fold| {
@@ -316,8 +317,7 @@ pub(super) fn held_out_fold(data: &Data, is_averaged: bool) -> Option<Fold> {
     if let Some(grouped) = data.folds(count).take(MAX_CANDIDATES).find(suits) {
         return Some(grouped);
     }
-    let ungrouped = Vec::from_iter(0..labels.len() as u32);
-    folds(labels, &ungrouped, count).take(MAX_CANDIDATES).find(suits)
+    data.ungrouped_folds(count).take(MAX_CANDIDATES).find(suits)
 }
 
 #[cfg(test)]

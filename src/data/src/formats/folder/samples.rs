@@ -82,8 +82,9 @@ pub(super) fn list(
 
     let (names, targets) = match &set.target {
         Some(target) => {
-            let (names, targets) = collect(target, &set.classes, &images, reading)
-                .map_err(|reason| DataError::refused(&path, reason))?;
+            let (names, targets) =
+                collect(target, &set.classes, &images, reading, &mut set.remarks)
+                    .map_err(|reason| DataError::refused(&path, reason))?;
             (names, Some(targets))
         }
         None => (set.classes.clone(), None),
@@ -111,11 +112,13 @@ fn collect(
     cells: &[String],
     images: &[ListedFile<()>],
     reading: &Reading,
+    remarks: &mut Vec<Remark>,
 ) -> Result<(Vec<String>, Targets), String> {
     let mut collector = Collector::new(&target.form)?;
     for image in images {
         collector.push(SampleTarget::from_cell(&cells[image.class]))?;
     }
+    remarks.extend(collector.doubts(&target.form, &target.column, reading.test_only));
     collector.finish(&target.column, reading.test_only)
 }
 

@@ -9,7 +9,13 @@ use crate::{
     source::{choices::SplitRule, hints::Hints, reading::Reading, remark::Remark},
     split::{
         Fingerprint, Sample,
-        division::{Division, Splitter, record::SplitRecord, seen::Capacity, similar_texts},
+        division::{
+            Division, Splitter,
+            record::SplitRecord,
+            repeats::join_repeats,
+            seen::{Capacity, Identity},
+            similar_texts,
+        },
         fingerprint, interleave,
     },
 };
@@ -29,11 +35,12 @@ pub(super) fn capacity(learnt: &Learnt, inputs: &[Column]) -> Capacity {
 }
 
 impl<'a> DividedRows<'a> {
-    /// `samples` are those of the first table.
+    /// `samples` are those of the first table. Rows that are equal in the `inputs` stay together.
     pub(super) fn of(
         job: Job<'a>,
         mut samples: Vec<Sample<'a>>,
         learnt: &Learnt,
+        inputs: &[Column],
         remarks: &mut Vec<Remark>,
     ) -> Result<Self, DataError> {
         let Job { tables: Tables { first, test, is_test, .. }, reading, hints, .. } = job;
@@ -50,21 +57,33 @@ impl<'a> DividedRows<'a> {
         let sketches = Vec::from_iter(
             job.tables.all().flat_map(|table| sketches(&table.sheet, job.compared_texts)),
         );
+        let repeats = rows.repeats(inputs, hints);
         let by_row = &mut rows.identities.by_row;
+        let has_repeats = repeats.is_some_and(|hashes| join_repeats(by_row, &hashes));
         let grouped = similar_texts::join_similar(by_row, &sketches);
         if !job.tables.has_own_split() {
             remarks.extend(grouped);
         }
 
-        let with_similar = (!sketches.is_empty())
-            .then(|| Vec::from_iter(by_row.iter().map(|identity| identity.group as usize)));
-        let groups = with_similar.as_ref().unwrap_or(&ranked_groups);
+        let mut groups = if has_repeats || !sketches.is_empty() {
+            by_row.iter().map(|identity| identity.group as usize).collect()
+        } else {
+            ranked_groups.clone()
+        };
+        if let Some(clock) = job.clock {
+            groups = clock.ranks(first, &groups)?;
+        }
+
         let is_test_row =
             |row| if test.is_some() { row >= offset } else { *is_test || first.is_test(row) };
         let splitter = Splitter {
             identities: &rows.identities,
-            ranked_groups: subject.map(|_| &ranked_groups[..]),
-            related: groups,
+            ranked_groups: if has_repeats {
+                Some(&groups)
+            } else {
+                subject.map(|_| &ranked_groups[..])
+            },
+            related: &groups,
             is_test: job.tables.has_own_split().then_some(&is_test_row),
             capacity: capacity(learnt, &reading.table),
             noun: "row",
@@ -74,11 +93,11 @@ impl<'a> DividedRows<'a> {
 
         let mut division = splitter.divide(samples);
         if division.is_too_small {
-            return Err(super::too_few_rows(first, learnt, subject));
+            return Err(super::too_few_rows(job, learnt));
         }
 
         remarks.extend(take(&mut division.remarks));
-        if with_similar.is_some() {
+        if !sketches.is_empty() {
             remarks.extend(similar_texts::leak_warning(
                 &division.splits,
                 &rows.identities.by_row,
@@ -92,6 +111,15 @@ impl<'a> DividedRows<'a> {
         }
         let groups = train.iter().map(|sample| groups[sample.row] as u32).collect();
         Ok(Self { train, test, groups, rows, division })
+    }
+
+    /// Whether some rows are equal in these inputs, and may have been parted.
+    pub(super) fn has_repeats(&self, inputs: &[Column], hints: &Hints) -> bool {
+        self.rows.repeats(inputs, hints).is_some()
+    }
+
+    pub(super) fn identities(&self) -> &[Identity] {
+        &self.rows.identities.by_row
     }
 
     /// The record for the spec, and the fingerprints of the training rows for the cache.

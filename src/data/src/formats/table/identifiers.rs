@@ -84,7 +84,10 @@ impl Grouping {
         let sheet = &table.sheet;
         let label = table.column;
         let searched = if hints.behaviour().holds_out_groups { sheet.names().len() } else { 0 };
-        let others = (0..searched).filter(|at| *at != label && !table.unused.contains_key(at));
+        let inputs =
+            Vec::from_iter(hints.declared.categorical.iter().filter_map(|name| sheet.find(name)));
+        let others = (0..searched)
+            .filter(|at| *at != label && !table.unused.contains_key(at) && !inputs.contains(at));
         let candidates: Vec<_> =
             others.filter_map(|column| Some((groups(sheet, column, label)?, column))).collect();
         let found = candidates.iter().filter(|(count, _)| *count >= MIN_GROUPS).min();
@@ -92,14 +95,16 @@ impl Grouping {
             None | Some(GroupBy::None) => found.map(|(_, column)| *column),
             Some(named) => Some(sheet.column(&named.to_string())?),
         };
-        let is_used = column.is_some() && hints.group_by != Some(GroupBy::None);
+        // Subjects that are followed over time would have no latest rows to test on.
+        let is_in_time = hints.declared.time_column.is_some() && hints.group_by.is_none();
+        let is_used = column.is_some() && hints.group_by != Some(GroupBy::None) && !is_in_time;
         let likely = candidates.iter().find(|(_, column)| is_subject(&sheet.names()[*column]));
         let remark = match (column, likely) {
             (Some(column), _) if is_used => Some(Remark::Other(format!(
                 "rows with the same `{}` are held out as a group",
                 shown(&sheet.names()[column])
             ))),
-            (None, Some((_, column))) if hints.group_by.is_none() => {
+            (None, Some((_, column))) if hints.group_by.is_none() && !is_in_time => {
                 let name = shown(&sheet.names()[*column]);
                 let plain = format!(
                     "if rows with the same `{name}` are of one patient or subject, the {} is too high",

@@ -449,6 +449,7 @@ fn is_measurement(sheet: &Sheet, column: usize) -> bool {
         && quantity_refusal(
             "",
             &counts.into_iter().map(|(cell, count)| (cell.to_owned(), count)).collect(),
+            &Hints::default(),
         )
         .is_some()
 }

@@ -11,6 +11,7 @@ mod identifiers;
 mod inputs;
 mod label_column;
 mod long;
+mod missing;
 mod number;
 mod prediction;
 mod readers;
@@ -18,6 +19,7 @@ mod row_identity;
 mod rows;
 mod sheet;
 mod targets;
+mod time;
 
 use std::path::Path;
 
@@ -40,10 +42,10 @@ use crate::{
         reading::Reading,
         remark::{Remark, others},
     },
-    split::{self, Fingerprint, Sample},
+    split::{self, Fingerprint, Sample, division::seen::Identity},
     store::{texts::Texts, workspace::Workspace},
     summary::{counted, listed_names},
-    text::thousands,
+    text::{shown, thousands},
 };
 use dialect::parsed::{FITTED, NUMBERS_READ, WHOLE};
 use division::DividedRows;
@@ -59,6 +61,7 @@ use rows::{LabelledRows, Unused};
 pub(crate) use sheet::Sheet;
 use targets::{Classes, Refusal};
 use targets::{Learnt, TargetColumns};
+use time::Clock;
 
 /// The memory that recording the split takes for a row.
 const RECORD_BYTES: u64 = 48;
@@ -131,6 +134,8 @@ fn may_be_regression(LabelledRows { sheet, column, .. }: &LabelledRows, hints: &
 struct Job<'a> {
     tables: &'a Tables,
     grouping: &'a Grouping,
+    /// The column that orders the rows in time, if the user has named one.
+    clock: Option<Clock>,
     /// The names of the columns of free text.
     text_columns: &'a [String],
     /// The columns of free text whose near copies stay on one side.
@@ -176,7 +181,10 @@ fn into_set(
         remarks.push(Remark::Other(format!("free text: {}", listed_names(text_columns))));
     }
 
-    let job = Job { tables, grouping: &grouping, text_columns, compared_texts, reading, hints };
+    inputs::roles::check_inherited(first, &reading.table, hints)?;
+    let clock = Clock::declared(first, hints)?;
+    let job =
+        Job { tables, grouping: &grouping, clock, text_columns, compared_texts, reading, hints };
     let is_long = tables.all().any(|table| table.sheet.is_sample());
     let Encoded { learnt, inputs, splits, groups, fingerprints, test_lines, texts } = if is_long {
         long::encode(job, workspace, &mut remarks, watch)?
@@ -187,7 +195,13 @@ fn into_set(
     let roles = inputs::roles::of_columns(first, &inputs, &unused);
     if !tables.has_own_split() && splits.iter().all(|split| split.count() > 0) {
         remarks.extend(grouping.remark);
-        remarks.push(if form.is_some() { Remark::HeldOutSamples } else { Remark::HeldOutRows });
+        remarks.push(match clock {
+            Some(clock) => {
+                Remark::HeldOutLatest(shown(&first.sheet.names()[clock.column]).into_owned())
+            }
+            None if form.is_some() => Remark::HeldOutSamples,
+            None => Remark::HeldOutRows,
+        });
     }
     if reading.share() > 0.0 {
         remarks.extend(split::row_leak_warning(&splits, &inputs, hints));
@@ -203,6 +217,10 @@ fn into_set(
         .with_test_rows(TestRows { file, lines: test_lines });
     if let Some(form) = form {
         form.record(&mut details);
+        details.has_decimal_comma = *form == TargetForm::Number
+            && hints.behaviour().reads_whole_targets
+            && hints.splits_stably()
+            && first.sheet.has_decimal_comma(first.column);
     }
 
     let has_one_column = !matches!(form, Some(TargetForm::Flags(_)));
@@ -220,14 +238,15 @@ fn encode_in_memory(
 ) -> Result<Encoded, Refusal> {
     let Job { tables, reading, hints, .. } = job;
     let first @ LabelledRows { sheet, .. } = &tables.first;
-    let learnt = job.learnt_in_memory()?;
+    let learnt = job.learnt_in_memory(remarks)?;
     remarks.extend(learnt.classes().into_iter().flat_map(|classes| class_remarks(&classes.names)));
     remarks.extend(others(tables.all().flat_map(|table| table.remarks.clone())));
     let samples = first.samples(learnt.classes())?;
     job.check_not_quantity(&learnt, &samples, remarks)?;
-    let mut divided = DividedRows::of(job, samples, &learnt, remarks)?;
+    let (mut divided, Inputs { inputs, mut details, unused }) =
+        job.divide(samples, &learnt, remarks, watch)?;
+    remarks.extend(job.neighbour_warning(divided.identities(), &unused));
     let DividedRows { train, test, .. } = &divided;
-    let Inputs { inputs, mut details, unused } = job.inputs(train, test, remarks, watch)?;
     let hints = &hints.clone().with_details(&details);
     let test_table = tables.test.as_ref().unwrap_or(first);
     let test_sheet = &test_table.sheet;
@@ -260,7 +279,38 @@ fn encode_in_memory(
     })
 }
 
-impl Job<'_> {
+impl<'a> Job<'a> {
+    /// Splits the rows and fits the inputs. Only those tell which rows are repeats, so a table with repeats takes two rounds.
+    fn divide(
+        self,
+        samples: Vec<Sample<'a>>,
+        learnt: &Learnt,
+        remarks: &mut Vec<Remark>,
+        watch: &mut TryWatch<'_>,
+    ) -> Result<(DividedRows<'a>, Inputs), DataError> {
+        let earlier_remarks = remarks.len();
+        let divided = DividedRows::of(self, samples.clone(), learnt, &self.reading.table, remarks)?;
+        let fitted = self.inputs(&divided.train, &divided.test, remarks, watch)?;
+        if !self.reading.table.is_empty() || !divided.has_repeats(&fitted.inputs, self.hints) {
+            return Ok((divided, fitted));
+        }
+
+        drop(divided);
+        remarks.truncate(earlier_remarks);
+        let divided = DividedRows::of(self, samples, learnt, &fitted.inputs, remarks)?;
+        let fitted =
+            self.inputs(&divided.train, &divided.test, remarks, &mut |_, all| watch(FITTED, all))?;
+        Ok((divided, fitted))
+    }
+
+    /// A warning if the rows are held out at random, although their order matters. `identities` are those of the sheet.
+    fn neighbour_warning(self, identities: &[Identity], unused: &Unused) -> Option<Remark> {
+        if self.tables.has_own_split() || self.clock.is_some() || self.reading.test_only {
+            return None;
+        }
+        time::neighbour_warning(&self.tables.first, identities, unused, self.hints)
+    }
+
     fn least_classes(self) -> usize {
         let joins_a_run = self.hints.is_federated && !self.hints.classes.is_empty();
         if self.reading.test_only || joins_a_run { 1 } else { 2 }
@@ -277,8 +327,16 @@ impl Job<'_> {
         collector.map_err(|reason| self.tables.first.sheet.error_at(None, None, reason))
     }
 
-    fn collected(self, collector: Collector) -> Result<Learnt, DataError> {
+    fn collected(
+        self,
+        collector: Collector,
+        remarks: &mut Vec<Remark>,
+    ) -> Result<Learnt, DataError> {
         let LabelledRows { sheet, column, filter, .. } = &self.tables.first;
+        if let Some(form) = &self.tables.form {
+            remarks.extend(collector.doubts(form, &sheet.names()[*column], self.reading.test_only));
+        }
+
         let only = filter.targets.as_ref().and_then(TargetColumns::only);
         let (names, targets) = collector
             .finish(&sheet.names()[*column], self.reading.test_only)
@@ -286,7 +344,7 @@ impl Job<'_> {
         Ok(Learnt::Targets { names, targets })
     }
 
-    fn learnt_in_memory(self) -> Result<Learnt, Refusal> {
+    fn learnt_in_memory(self, remarks: &mut Vec<Remark>) -> Result<Learnt, Refusal> {
         let LabelledRows { sheet, column, rows, .. } = &self.tables.first;
         let Some(mut collector) = self.collector()? else {
             return Classes::of(sheet, *column, rows, rows.len(), self.least_classes(), self.hints)
@@ -297,7 +355,7 @@ impl Job<'_> {
                 targets.collect(&table.sheet, &table.rows, &mut collector)?;
             }
         }
-        Ok(self.collected(collector)?)
+        Ok(self.collected(collector, remarks)?)
     }
 
     fn check_not_quantity(
@@ -306,14 +364,12 @@ impl Job<'_> {
         samples: &[Sample<'_>],
         remarks: &mut Vec<Remark>,
     ) -> Result<(), Refusal> {
+        let LabelledRows { sheet, column, .. } = &self.tables.first;
         if self.hints.refuses_quantities()
+            && !sheet.is_categorical(*column)
             && let Some(classes) = learnt.classes()
         {
-            classes.check_not_quantity(
-                &self.tables.first.sheet,
-                self.tables.first.column,
-                samples,
-            )?;
+            classes.check_not_quantity(sheet, *column, samples, self.hints)?;
             remarks.extend(others(quantity_remark(&classes.names)));
         }
         Ok(())
@@ -349,6 +405,7 @@ impl Job<'_> {
             remarks.extend(inputs::target_leakage::remark(first, &inputs, train, hints));
             remarks.extend(others(inputs::spelling::record(sheet, &inputs, hints, &mut details)));
         } else if hints.has_inherited_inputs {
+            remarks.extend(inputs::target_leakage::remark(first, &inputs, train, hints));
             remarks.extend(inputs::roles::ignored_by_model(
                 first,
                 grouping.column,
@@ -368,9 +425,14 @@ impl Job<'_> {
 }
 
 /// The error for a table of which no row is held out. Most often another column is the label.
-fn too_few_rows(table: &LabelledRows, learnt: &Learnt, group: Option<usize>) -> DataError {
-    let LabelledRows { sheet, column, rows, .. } = table;
+fn too_few_rows(job: Job<'_>, learnt: &Learnt) -> DataError {
+    let LabelledRows { sheet, column, rows, .. } = &job.tables.first;
     let classes = learnt.classes().map(|classes| classes.names.len());
+    let group = job.subject();
+    if let Some(clock) = job.clock {
+        let reason = "no row or group begins later than the others, so none can be tested on; give another --time-column, or no --group-by";
+        return sheet.error_at(None, Some(clock.column), reason.to_owned());
+    }
     if group.is_some() && rows.len() > classes.unwrap_or(1) {
         return sheet.error_at(None, group, split::TOO_FEW_GROUPS.to_owned());
     }

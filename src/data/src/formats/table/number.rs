@@ -1,15 +1,16 @@
 //! The numbers of a table by column. Each cell is parsed once, as long as the values fit their bound.
 //!
 //! Detects the decimal mark and the unit of a column.
-//! `1,234` is ambiguous. The other cells of its column decide, then the other columns, then the separator.
+//! `1,234` is ambiguous. The other cells of its column decide, then the [`Priors`], the other columns and the separator.
 
 use std::{collections::BTreeMap, ops::Range};
 
 use super::dialect::parsed::{ColumnType, NUMBERS_READ, Parsed, SPLIT, WHOLE};
 use crate::{
-    formats::numeral::{Mark, Numeral, Plain},
+    formats::numeral::{Mark, Numeral, Plain, is_money},
     label::vocabulary::most_frequent,
     limits::{memory, threads},
+    source::choices::DecimalMark,
 };
 
 /// Values that are kept, which take 512 MiB. The columns beyond are parsed at each use.
@@ -17,6 +18,16 @@ const MAX_KEPT: usize = 1 << 26;
 
 /// Columns that are read side by side: their cells share lines of the processor's cache.
 const GROUP: usize = 5;
+
+/// What decides the mark of an ambiguous column. Each field overrides those before it.
+#[derive(Default)]
+pub(crate) struct Priors {
+    /// Whether three digits beside a currency are thousands.
+    pub(crate) groups_money: bool,
+    pub(crate) decimal: Option<DecimalMark>,
+    /// The columns that a model reads as numbers, with the size of those in training.
+    pub(crate) sizes: Vec<(usize, f64)>,
+}
 
 #[derive(Debug)]
 pub(crate) struct Numbers {
@@ -26,10 +37,9 @@ pub(crate) struct Numbers {
 }
 
 impl Numbers {
-    /// `sizes` are the columns that a model reads as numbers, with the size of those in training.
     pub(crate) fn of<E>(
         table: &Parsed,
-        sizes: &[(usize, f64)],
+        priors: &Priors,
         watch: &mut dyn FnMut(usize, usize) -> Result<(), E>,
     ) -> Result<Vec<Self>, E> {
         let rows = table.samples.len();
@@ -48,8 +58,8 @@ impl Numbers {
             }
         }
 
-        Notation::resolve(&mut notations, table.separator);
-        for &(column, size) in sizes {
+        Notation::resolve(&mut notations, table.separator, priors);
+        for &(column, size) in &priors.sizes {
             let cells = table.samples.iter().map(|row| table.records.cell(*row, column));
             notations[column].fit(cells, size);
         }
@@ -233,15 +243,20 @@ impl Notation {
         }
     }
 
-    /// Decides the ambiguous columns of a file by its other columns, or else by its separator.
-    fn resolve(columns: &mut [Self], separator: Option<u8>) {
+    /// Decides the ambiguous columns of a file.
+    fn resolve(columns: &mut [Self], separator: Option<u8>, priors: &Priors) {
         let proven = most_frequent(
             columns.iter().filter(|column| column.is_proven).map(|column| column.mark),
         );
         for column in columns {
             let Some(example) = &column.ambiguous else { continue };
             let usual = if separator == Some(b';') { mark_in(example) } else { Mark::Point };
-            column.mark = proven.map_or(usual, |(mark, _)| mark);
+            column.mark = match priors.decimal {
+                Some(DecimalMark::Point) => Mark::Point,
+                Some(DecimalMark::Comma) => Mark::Comma,
+                None if priors.groups_money && is_money(&column.unit) => mark_in(example).other(),
+                None => proven.map_or(usual, |(mark, _)| mark),
+            };
         }
     }
 
@@ -269,6 +284,18 @@ impl Notation {
             return None;
         }
         written.value(self.mark).or_else(|| written.value(self.mark.other()))
+    }
+
+    /// Whether a cell has this decimal mark and this unit. Only zero and money need no unit, because another may scale them.
+    pub(crate) fn explains(&self, cell: &str) -> bool {
+        let Some(written) = Numeral::of(cell) else { return false };
+        let Some(value) = written.value(self.mark) else { return false };
+        singular(written.unit).eq_ignore_ascii_case(&self.unit)
+            || (written.unit.is_empty() && (value == 0.0 || is_money(&self.unit)))
+    }
+
+    pub(crate) fn has_decimal_comma(&self) -> bool {
+        self.mark == Mark::Comma
     }
 
     /// A cell whose value was guessed, unless the guess is the obvious one.

@@ -11,7 +11,7 @@ use super::{
     dialect::{
         Records,
         account::{Omission, Reason},
-        parsed::{MAX_TEXT, Parsed, too_much_text},
+        parsed::{Expected, MAX_TEXT, Parsed, too_much_text},
     },
     encoder::Encoder,
     files::questions,
@@ -120,8 +120,8 @@ impl<'a> PredictionInput<'a> {
         if records.text_length() as u64 > MAX_TEXT {
             return Err(too_much_text(name));
         }
-        let sheet =
-            Sheet::for_inputs(name, Parsed::of_rows(header.to_vec(), records, b','), inputs);
+        let parsed = Parsed::of_rows(header.to_vec(), records, b',');
+        let sheet = Sheet::new(name, parsed, &Expected::new(None, inputs, hints), inputs);
         Self::new(sheet, questions::Findings::default(), inputs, hints)
     }
 
@@ -136,13 +136,10 @@ impl<'a> PredictionInput<'a> {
         remarks.extend(sheet.remarks());
         remarks.extend(Encoder::new(&sheet, inputs, hints)?.remarks());
         let has_errors = sheet.left_out().has_any_in_body();
-        let has_decimal_commas = (0..sheet.names().len())
-            .flat_map(|column| sheet.cells(column))
-            .filter(|cell| cell.contains([',', '.']))
-            .filter_map(Numeral::of)
-            .any(|numeral| {
-                numeral.value(Mark::Point).is_none() && numeral.value(Mark::Comma).is_some()
-            });
+        let has_decimal_commas = proves(&sheet, Mark::Comma)
+            || (hints.has_decimal_comma
+                && sheet.separator() == Some(b';')
+                && !proves(&sheet, Mark::Point));
         Ok(Self { sheet, inputs, hints, remarks, failures, has_decimal_commas, has_errors })
     }
 
@@ -231,6 +228,15 @@ impl<'a> PredictionInput<'a> {
         }
         table.finish()
     }
+}
+
+/// Whether a cell is a number only with this decimal mark.
+fn proves(sheet: &Sheet, mark: Mark) -> bool {
+    (0..sheet.names().len())
+        .flat_map(|column| sheet.cells(column))
+        .filter(|cell| cell.contains([',', '.']))
+        .filter_map(Numeral::of)
+        .any(|numeral| numeral.value(mark.other()).is_none() && numeral.value(mark).is_some())
 }
 
 /// Appends the inputs of a row, and returns its note.

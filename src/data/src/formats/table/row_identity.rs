@@ -26,6 +26,9 @@ const DISTINCT_WITHOUT_IDS: f64 = 0.5;
 /// A model knows its rows by its inputs alone, if this share of them differs there. Other columns may then change.
 const DISTINCT_INPUTS: f64 = 0.98;
 
+/// Rows that show how often two cells of a column are equal.
+const MAX_COMPARED: usize = 2000;
+
 /// The low bits of a number, which programs round in their own ways.
 const IGNORED_BITS: u32 = 16;
 
@@ -83,10 +86,7 @@ impl<'a> RowIdentities<'a> {
 
     /// Takes the fingerprints from the same columns as the model in `hints`, or else from `inputs`. Positions stay.
     pub(super) fn adapt_to(&mut self, inputs: &[Column], hints: &Hints) {
-        let sheet = &self.tables[0].sheet;
-        let sources = Column::by_source(inputs).filter_map(|own| sheet.find(Column::source(own)));
-        let mut of_inputs: Vec<usize> = sources.collect();
-        of_inputs.sort_by_cached_key(|at| loose_name(&sheet.names()[*at]));
+        let of_inputs = self.sources(inputs);
         let wanted = hints.split.seen.as_ref().map(|seen| seen.scheme().fingerprints);
         let candidates = [&of_inputs, &self.without_ids, &self.columns];
         let recorded = candidates.into_iter().find(|columns| Some(self.digest(columns)) == wanted);
@@ -105,6 +105,50 @@ impl<'a> RowIdentities<'a> {
                 identity.fingerprint = fingerprint;
             }
         }
+    }
+
+    /// The columns that these inputs come from, sorted by name.
+    fn sources(&self, inputs: &[Column]) -> Vec<usize> {
+        let sheet = &self.tables[0].sheet;
+        let sources = Column::by_source(inputs).filter_map(|own| sheet.find(Column::source(own)));
+        let mut columns: Vec<usize> = sources.collect();
+        columns.sort_by_cached_key(|at| loose_name(&sheet.names()[*at]));
+        columns
+    }
+
+    /// The columns in which equal rows are repeats; none if the inputs have so few values that a row has its equal by chance.
+    /// New rows then equal known ones too, so holding out whole groups would make the score too low.
+    pub(super) fn repeat_columns(&self, inputs: &[Column], hints: &Hints) -> Vec<usize> {
+        let table = self.tables[0];
+        let columns = self.sources(inputs);
+        let rows = Vec::from_iter(table.by_hash().take(MAX_COMPARED));
+        let mut equals = table.sheet.all_rows() as f64;
+        for &column in &columns {
+            let mut cells = Vec::from_iter(rows.iter().map(|row| table.sheet.text(*row, column)));
+            cells.sort_unstable();
+            let pairs: usize = cells
+                .chunk_by(|one, other| one == other)
+                .map(|same| same.len() * (same.len() - 1))
+                .sum();
+            equals *= pairs as f64 / (rows.len() * rows.len()) as f64;
+            if equals < 1.0 && hints.groups_by_inputs() {
+                return columns;
+            }
+        }
+        Vec::new()
+    }
+
+    /// A hash of each row's inputs, if some rows repeat others.
+    pub(super) fn repeats(&self, inputs: &[Column], hints: &Hints) -> Option<Vec<Fingerprint>> {
+        let columns = self.repeat_columns(inputs, hints);
+        (!columns.is_empty())
+            .then(|| self.fingerprints(&columns))
+            .filter(|hashes| distinct_share(hashes) < 1.0)
+    }
+
+    /// Whether rows that are equal in these columns have one position anyway.
+    pub(super) fn are_positions(&self, columns: &[usize]) -> bool {
+        self.digest(columns) == self.identities.scheme.positions
     }
 
     fn digest(&self, columns: &[usize]) -> u32 {
@@ -129,7 +173,7 @@ impl<'a> RowIdentities<'a> {
         self.tables.iter().flat_map(|table| self.fingerprints_in(&table.sheet, columns)).collect()
     }
 
-    fn fingerprints_in(&self, sheet: &Sheet, columns: &[usize]) -> Vec<Fingerprint> {
+    pub(super) fn fingerprints_in(&self, sheet: &Sheet, columns: &[usize]) -> Vec<Fingerprint> {
         let names = self.tables[0].sheet.names();
         fingerprints(
             sheet,
@@ -196,7 +240,7 @@ fn rounded(number: f64) -> u64 {
     bits.wrapping_add(1 << (IGNORED_BITS - 1)) >> IGNORED_BITS << IGNORED_BITS
 }
 
-fn distinct_share(fingerprints: &[Fingerprint]) -> f64 {
+pub(super) fn distinct_share(fingerprints: &[Fingerprint]) -> f64 {
     let mut distinct: Vec<u64> = fingerprints.iter().copied().map(u64::from_le_bytes).collect();
     distinct.sort_unstable();
     distinct.dedup();

@@ -104,7 +104,7 @@ impl RowFilter {
         }
 
         let behaviour = hints.behaviour();
-        Ok(sheet.select(|row| {
+        let selection = sheet.select(|row| {
             let label = if behaviour.takes_none_as_class {
                 sheet.cell(row, column)
             } else {
@@ -130,7 +130,18 @@ impl RowFilter {
                 Some(Split::Validation) => Some(Reason::Validation),
                 Some(_) => Some(Reason::Unlabelled),
             }
-        }))
+        });
+
+        if let Some(targets) = &self.targets {
+            let unread = selection
+                .omitted()
+                .iter()
+                .filter(|row| matches!(row.reason, Reason::NoNumber | Reason::NoFlags));
+            let mut rows = Vec::from_iter(unread.map(|omission| omission.row));
+            rows.extend(selection.iter());
+            targets.check(sheet, &rows, hints)?;
+        }
+        Ok(selection)
     }
 }
 

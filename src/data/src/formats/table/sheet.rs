@@ -11,9 +11,10 @@ use super::{
     dialect::{
         Records,
         account::{LeftOut, Omission, Reason, Selection},
-        parsed::{Expected, Parsed},
+        parsed::{ColumnType, Expected, Parsed},
     },
-    number::Numbers,
+    missing,
+    number::{Numbers, Priors},
     readers::{
         self,
         long_file::{LongFile, Threshold},
@@ -26,10 +27,10 @@ use crate::{
     error::{DataError, unreadable},
     label::{
         columns::{Cells, OneHot},
-        vocabulary::{is_missing, loose_name},
+        vocabulary::{is_missing, is_spreadsheet_error, loose_name},
     },
     limits::memory,
-    source::hints::Hints,
+    source::{declarations::Declarations, hints::Hints},
     summary::listed_names,
     text::shown,
 };
@@ -45,6 +46,11 @@ pub(crate) struct Sheet {
     by_loose_name: BTreeMap<String, Option<usize>>,
     /// The columns that a model reads as numbers, and the size of those in training.
     sizes: Vec<(String, f64)>,
+    declared: Declarations,
+    /// The records as the file has them, if `parsed` lacks the values that are declared to be missing.
+    written: Option<Records>,
+    /// Whether three digits beside a currency are thousands.
+    groups_money: bool,
     /// Read on first use, so that a table past a limit is refused before its cells are parsed.
     numbers: OnceLock<Vec<Numbers>>,
     /// If set, the rows here are only a sample of this file.
@@ -64,7 +70,8 @@ impl Sheet {
     pub(crate) fn of_list(file: &Path, bytes: &[u8], hints: &Hints) -> Result<Self, DataError> {
         let content = Content::unpacked(file, bytes.to_vec(), bytes.len() as u64)?;
         let expected = Expected::for_list(hints);
-        Ok(Self::named(file, readers::parse(file, content, &expected, &mut |_, _| Ok(()))?))
+        let parsed = readers::parse(file, content, &expected, &mut |_, _| Ok(()))?;
+        Ok(Self::new(file, parsed, &expected, &[]))
     }
 
     /// `inputs` are those of a model, if the table is read for one.
@@ -77,12 +84,12 @@ impl Sheet {
     ) -> Result<Self, DataError> {
         let (long, sample) = LongFile::survey(table, expected, threshold, watch)?.unzip();
         let parsed = sample.map_or_else(|| readers::parse_table(table, expected, watch), Ok)?;
-        Ok(Self { long, ..Self::for_inputs(table.path(), parsed, inputs) })
+        Ok(Self { long, ..Self::new(table.path(), parsed, expected, inputs) })
     }
 
-    /// Rows for a model with these `inputs`.
-    pub(super) fn for_inputs(file: &Path, parsed: Parsed, inputs: &[Column]) -> Self {
-        let mut sizes = Vec::new();
+    /// `inputs` are those of a model, if the rows are read for one.
+    pub(super) fn new(file: &Path, parsed: Parsed, expected: &Expected, inputs: &[Column]) -> Self {
+        let mut sizes = Vec::from_iter(expected.target_size.clone());
         for (input, _) in Column::fields(inputs) {
             if input.text.is_none() {
                 sizes.push((
@@ -91,7 +98,37 @@ impl Sheet {
                 ));
             }
         }
-        Self { sizes, ..Self::named(file, parsed) }
+        let groups_money = expected.behaviour.reads_whole_targets;
+        Self { sizes, groups_money, ..Self::named(file, parsed) }.with_declared(&expected.declared)
+    }
+
+    fn with_declared(mut self, declared: &Declarations) -> Self {
+        if !declared.missing.is_empty() {
+            let known = missing::replaced(&self, &self.parsed.records, &declared.missing);
+            self.written = Some(std::mem::replace(&mut self.parsed.records, known));
+        }
+        Self { declared: declared.clone(), ..self }
+    }
+
+    /// Fails if the user has declared something of a column that is not here.
+    pub(crate) fn check_declared(&self) -> Result<(), DataError> {
+        let of_missing = self.declared.missing.iter().filter_map(|item| missing::parts(item).0);
+        for name in self.declared.categorical.iter().map(String::as_str).chain(of_missing) {
+            self.column(name)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn declared_type(&self, column: usize) -> Option<ColumnType> {
+        if self.declared.categorical.iter().any(|name| self.find(name) == Some(column)) {
+            return Some(ColumnType::Category);
+        }
+        self.parsed.declared_type(column)
+    }
+
+    /// Whether the user or the file says that a column has categories.
+    pub(super) fn is_categorical(&self, column: usize) -> bool {
+        self.declared_type(column) == Some(ColumnType::Category)
     }
 
     /// Gives each column a name of its own.
@@ -121,6 +158,9 @@ impl Sheet {
             by_name,
             by_loose_name,
             sizes: Vec::new(),
+            declared: Declarations::NONE,
+            written: None,
+            groups_money: false,
             numbers: OnceLock::new(),
             long: None,
             one_hot: None,
@@ -131,7 +171,8 @@ impl Sheet {
     /// Replaces the columns of the classes by one last column of labels.
     pub(super) fn with_one_hot(self, one_hot: OneHot) -> Self {
         let sheet = Self::named(&self.file, self.parsed.with_one_hot(&one_hot));
-        Self { sizes: self.sizes, long: self.long, one_hot: Some(one_hot), ..sheet }
+        let Self { sizes, declared, groups_money, long, .. } = self;
+        Self { sizes, declared, groups_money, long, one_hot: Some(one_hot), ..sheet }
     }
 
     pub(super) fn has_documents(&self) -> bool {
@@ -180,7 +221,8 @@ impl Sheet {
             Ok(row) => Some(self.parsed.samples[row]),
             Err(omission) => (omission.reason != Reason::Empty).then_some(omission.row),
         };
-        row.into_iter().flat_map(|row| self.parsed.records.cells(row))
+        let records = self.written.as_ref().unwrap_or(&self.parsed.records);
+        row.into_iter().flat_map(|row| records.cells(row))
     }
 
     /// Whether its very first record is the header.
@@ -221,11 +263,10 @@ impl Sheet {
     }
 
     fn with_rows(&self, rows: Parsed, columns: std::ops::Range<usize>) -> Self {
-        let numbers = Numbers::like(&self.numbers()[columns.clone()], &rows).into();
-        Self {
-            numbers,
-            ..Self::named(&self.file, Parsed { header: self.names[columns].to_vec(), ..rows })
-        }
+        let header = self.names[columns.clone()].to_vec();
+        let sheet =
+            Self::named(&self.file, Parsed { header, ..rows }).with_declared(&self.declared);
+        Self { numbers: Numbers::like(&self.numbers()[columns], &sheet.parsed).into(), ..sheet }
     }
 
     /// Checks that there is memory for its numbers, and so many bytes for each row.
@@ -237,7 +278,7 @@ impl Sheet {
     /// Parses the numbers of all columns now, unless that has been done.
     pub(super) fn read_numbers(&self, watch: &mut TryWatch<'_>) -> Result<(), Cancelled> {
         if self.numbers.get().is_none() {
-            let numbers = Numbers::of(&self.parsed, &self.sizes_by_column(), watch)?;
+            let numbers = Numbers::of(&self.parsed, &self.priors(), watch)?;
             self.numbers.get_or_init(|| numbers);
         }
         Ok(())
@@ -247,13 +288,57 @@ impl Sheet {
     fn numbers(&self) -> &[Numbers] {
         self.numbers.get_or_init(|| {
             let unwatched = &mut |_, _| Ok::<_, Infallible>(());
-            let Ok(numbers) = Numbers::of(&self.parsed, &self.sizes_by_column(), unwatched);
+            let Ok(numbers) = Numbers::of(&self.parsed, &self.priors(), unwatched);
             numbers
         })
     }
 
-    fn sizes_by_column(&self) -> Vec<(usize, f64)> {
-        self.sizes.iter().filter_map(|(name, size)| Some((self.find(name)?, *size))).collect()
+    fn priors(&self) -> Priors {
+        let sizes = self.sizes.iter().filter_map(|(name, size)| Some((self.find(name)?, *size)));
+        Priors {
+            groups_money: self.groups_money,
+            decimal: self.declared.decimal,
+            sizes: sizes.collect(),
+        }
+    }
+
+    pub(super) fn has_decimal_comma(&self, column: usize) -> bool {
+        self.numbers()[column].notation.has_decimal_comma()
+    }
+
+    /// The first of these cells of a target that its column's notation does not explain, and why that is refused.
+    pub(crate) fn first_misfit<'a>(
+        &self,
+        column: usize,
+        cells: impl Iterator<Item = (usize, &'a str)> + Clone,
+        hints: &Hints,
+    ) -> Option<(usize, String)> {
+        if !hints.behaviour().reads_whole_targets {
+            return None;
+        }
+
+        // An evaluation may count rows as left out, because it learns nothing from the others.
+        let is_filled = |cell: &str| {
+            !is_missing(cell)
+                && !is_spreadsheet_error(cell)
+                && (!hints.tests_model() || cell.contains(char::is_numeric))
+        };
+        let notation = &self.numbers()[column].notation;
+        let (row, cell) =
+            cells.clone().find(|(_, cell)| is_filled(cell) && !notation.explains(cell))?;
+        let mut fitting = cells.filter(|(_, cell)| notation.explains(cell) && *cell != "0");
+        let like = fitting
+            .next()
+            .map(|(_, usual)| format!(" like `{:.40}`", shown(usual)))
+            .unwrap_or_default();
+        let cell = shown(cell);
+        Some((
+            row,
+            format!(
+                "`{cell:.40}` is not a number{like}; write all in one unit and notation, or leave out the rows that have \
+             it (--missing '{cell:.40}')"
+            ),
+        ))
     }
 
     pub(super) fn has_percent_signs(&self, column: usize) -> bool {
@@ -302,7 +387,7 @@ impl Sheet {
         let mut columns = self.numbers().iter().zip(&self.names);
         let guess = columns.find_map(|(numbers, name)| {
             let (cell, value) = numbers.notation.guess()?;
-            Some(format!("`{cell}` in `{}` is read as {value}", shown(name)))
+            Some(format!("`{cell}` in `{}` is read as {value} (--decimal chooses)", shown(name)))
         });
         self.layout_remarks().into_iter().chain(guess).collect()
     }

@@ -9,7 +9,8 @@ use crate::{
     label::{
         Label, MAX_CLASSES,
         collector::{Collector, SampleTarget, TargetForm},
-        columns::is_withheld,
+        columns::{first_odd_flag, is_withheld},
+        doubts::are_placeholders,
         joined::{Joining, first_joined},
         names::{MANY_LABELS, quantity_refusal},
         targets::{Targets, Task},
@@ -43,6 +44,9 @@ impl TargetColumns {
             }
             Some(Task::Multilabel) => TargetForm::joined(&cells.values(column), hints),
             Some(Task::Regression) => {
+                if !hints.behaviour().reads_whole_targets {
+                    check_suffixes(sheet, column)?;
+                }
                 check_numbers(sheet, column)?;
                 TargetForm::Number
             }
@@ -58,7 +62,7 @@ impl TargetColumns {
     }
 
     /// Finds these columns in a test table; `None` if it lacks one, or has no target in them.
-    pub(super) fn in_test(&self, own: &Sheet, test: &Sheet) -> Option<Self> {
+    pub(super) fn in_test(&self, own: &Sheet, test: &Sheet, hints: &Hints) -> Option<Self> {
         let columns = self.columns.iter().map(|column| test.find(&own.names()[*column]));
         let columns: Vec<usize> = columns.collect::<Option<_>>()?;
         let form = match &self.form {
@@ -69,12 +73,43 @@ impl TargetColumns {
                 let known = labels.iter().map(String::as_str).collect();
                 let mut cells = test.as_cells().values(columns[0]);
                 cells.retain(|cell| !is_withheld(cell));
-                TargetForm::Joined(Joining::detect(&cells, joining.separator, &known))
+                TargetForm::Joined(Joining::detect(&cells, joining.separator, &known, hints))
             }
             TargetForm::Number | TargetForm::Flags(_) => self.form.clone(),
         };
         let found = Self { form, columns };
         (0..test.rows()).any(|row| found.read(test, row).is_ok()).then_some(found)
+    }
+
+    /// Fails at a cell in these rows that is filled in, but is no target like the others.
+    pub(super) fn check(
+        &self,
+        sheet: &Sheet,
+        rows: &[usize],
+        hints: &Hints,
+    ) -> Result<(), DataError> {
+        for &column in &self.columns {
+            let cells = rows.iter().map(|row| (*row, sheet.cell(*row, column)));
+            let misfit = match self.form {
+                TargetForm::Number => sheet.first_misfit(column, cells, hints),
+                TargetForm::Flags(_) => first_odd_flag(cells, hints),
+                TargetForm::Joined(_) => None,
+            };
+            if let Some((row, reason)) = misfit {
+                return Err(sheet.error_at(Some(row), Some(column), reason));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the targets of these test rows only stand in for the true ones.
+    pub(super) fn are_placeholders(
+        &self,
+        sheet: &Sheet,
+        rows: impl Iterator<Item = usize>,
+        hints: &Hints,
+    ) -> bool {
+        are_placeholders(rows.filter_map(|row| self.read(sheet, row).ok()), hints)
     }
 
     /// The target of a row, or why the row is left out.
@@ -118,11 +153,9 @@ impl TargetColumns {
     }
 }
 
-/// Fails if most cells that are filled in are not numbers, or if only some are in thousands or millions.
-fn check_numbers(sheet: &Sheet, column: usize) -> Result<(), DataError> {
-    let filled = (0..sheet.rows()).filter(|row| !sheet.text(*row, column).is_empty());
-    let (shortened, plain): (Vec<_>, Vec<_>) = filled
-        .clone()
+/// Fails if only some numbers are in thousands or millions. Version 0.7.0 knew no other mix of units.
+fn check_suffixes(sheet: &Sheet, column: usize) -> Result<(), DataError> {
+    let (shortened, plain): (Vec<_>, Vec<_>) = (0..sheet.rows())
         .filter(|row| sheet.number(*row, column).is_some())
         .partition(|row| sheet.cell(*row, column).ends_with(['k', 'K', 'M']));
     let is_mixed = plain.iter().any(|row| sheet.number(*row, column) != Some(0.0));
@@ -132,7 +165,12 @@ fn check_numbers(sheet: &Sheet, column: usize) -> Result<(), DataError> {
             format!("only some numbers are written like `{cell:.40}`; write all in one unit");
         return Err(sheet.error_at(Some(*row), Some(column), reason));
     }
+    Ok(())
+}
 
+/// Fails if most cells that are filled in are not numbers.
+fn check_numbers(sheet: &Sheet, column: usize) -> Result<(), DataError> {
+    let filled = (0..sheet.rows()).filter(|row| !sheet.text(*row, column).is_empty());
     let mut others = filled.clone().filter(|row| sheet.number(*row, column).is_none());
     let are_most = others.clone().count() * 2 > filled.count();
     let (Some(row), true) = (others.next(), are_most) else { return Ok(()) };
@@ -289,6 +327,7 @@ impl Classes {
             .find(|row| sheet.number(**row, column).is_some_and(|number| number.fract() != 0.0));
         if let Some(&row) = fraction
             && (are_numbers || is_varied)
+            && !sheet.is_categorical(column)
         {
             let text = shown(sheet.cell(row, column));
             return quantity_at(Some(row), &format!("{text} is a fraction"));
@@ -342,6 +381,7 @@ impl Classes {
         sheet: &Sheet,
         column: usize,
         samples: &[Sample<'_>],
+        hints: &Hints,
     ) -> Result<(), Refusal> {
         let mut counts = vec![0; self.names.len()];
         for sample in samples {
@@ -349,7 +389,7 @@ impl Classes {
         }
         let labels = self.names.iter().cloned().zip(counts);
         let labels = labels.filter(|(name, _)| !is_missing(name)).collect();
-        match quantity_refusal(&sheet.names()[column], &labels) {
+        match quantity_refusal(&sheet.names()[column], &labels, hints) {
             Some(reason) => Err(Refusal::Quantity {
                 error: sheet.error_at(None, Some(column), reason),
                 may_be_classes: true,

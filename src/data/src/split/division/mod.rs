@@ -3,6 +3,7 @@
 //! Rule: a test split has no sample that the model in question has seen, or else a remark says that it may.
 
 pub(crate) mod record;
+pub(crate) mod repeats;
 pub(crate) mod seen;
 pub(crate) mod similar_texts;
 mod stable;
@@ -11,7 +12,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use super::{Sample, fingerprint, hold_out_by_rank};
+use super::{Sample, fingerprint, hold_out_by_rank, time::hold_out_latest};
 use crate::{
     source::{hints::Hints, reading::Reading, remark::Remark},
     summary::counted,
@@ -29,7 +30,7 @@ pub(crate) struct Splitter<'a> {
     pub(crate) identities: &'a Identities,
     /// The groups of the ranked rule. Without them, only equal keys are related.
     pub(crate) ranked_groups: Option<&'a [usize]>,
-    /// The groups that are left out together with a seen sample.
+    /// The groups that are left out together with a seen sample. With a column of times, their ranks in time.
     pub(crate) related: &'a [usize],
     /// Which rows are test samples, if the set has a split of its own.
     pub(crate) is_test: Option<&'a dyn Fn(usize) -> bool>,
@@ -91,6 +92,7 @@ impl Splitter<'_> {
                 [samples, test]
             }
             None if share == 0.0 => [samples, Vec::new()],
+            None if self.is_in_time() => hold_out_latest(samples, self.related, share),
             None if self.hints.splits_stably() => {
                 match stable::hold_out(samples, &self.identities.by_row, share, &|_| true) {
                     // A tiny set may have no group that all its classes can spare.
@@ -102,6 +104,10 @@ impl Splitter<'_> {
             }
             None => hold_out_by_rank(samples, self.ranked_groups, share),
         }
+    }
+
+    fn is_in_time(&self) -> bool {
+        self.hints.declared.time_column.is_some()
     }
 
     /// Versions up to 0.5.0 cached the keys of rows.
@@ -185,6 +191,11 @@ impl Splitter<'_> {
         let before = splits[1].len();
         if self.is_test.is_some() {
             splits[1].retain(may_be_unseen);
+        } else if is_continuing && self.is_in_time() {
+            let [train, test] = splits;
+            let learnt = test.iter().filter(|sample| !may_be_unseen(sample));
+            let last = learnt.map(|sample| self.related[sample.row]).max();
+            train.extend(test.extract_if(.., |sample| Some(self.related[sample.row]) <= last));
         } else if is_continuing && !splits[1].iter().all(is_unseen) {
             let all = splits.concat();
             let share = self.reading.share();

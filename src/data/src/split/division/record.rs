@@ -3,7 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::seen::SeenSamples;
-use crate::source::{choices::SplitRule, reading::Reading};
+use crate::{
+    source::{choices::SplitRule, reading::Reading},
+    split::Fingerprint,
+};
 
 /// What becomes of would-be test samples that a model has seen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -89,6 +92,12 @@ impl SplitRecord {
     /// Whether the initial model may have been trained on some of the test samples.
     pub fn may_leak(&self) -> bool {
         self.may_leak
+    }
+
+    /// For each of the run's samples, whether its initial model has learnt it. `None` if the records cannot tell.
+    pub(crate) fn learnt_before(&self, samples: &[Fingerprint]) -> Option<Vec<bool>> {
+        let seen = self.inherited.as_ref()?.in_scheme(self.trained.as_ref()?.scheme());
+        seen.is_complete().then(|| samples.iter().map(|sample| seen.lists(*sample)).collect())
     }
 
     /// The samples of the run and of all that it continues.

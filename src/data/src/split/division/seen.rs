@@ -183,6 +183,11 @@ impl SeenSamples {
         self
     }
 
+    /// Whether it lists the sample with this fingerprint.
+    pub(super) fn lists(&self, fingerprint: Fingerprint) -> bool {
+        self.listed.0.contains(&entry(&Identity { fingerprint, ..Identity::default() }))
+    }
+
     pub(super) fn status(&self, sample: &Identity) -> Status {
         if self.listed.0.contains(&entry(sample)) {
             Status::Seen

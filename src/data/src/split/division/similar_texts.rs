@@ -6,7 +6,10 @@
 
 use std::collections::BTreeSet;
 
-use super::seen::Identity;
+use super::{
+    repeats::{LARGE_GROUP, regroup},
+    seen::Identity,
+};
 use crate::{
     source::{hints::Hints, remark::Remark},
     split::{Sample, union_find::UnionFind},
@@ -26,7 +29,6 @@ const MAX_COMPARED: usize = 8;
 /// The equal hashes of near copies. A shared signature or template can link most rows, so each next one is tried
 /// while a group has more than one row in [`LARGE_GROUP`].
 const MIN_EQUAL: [usize; 3] = [45, 56, HASHES];
-const LARGE_GROUP: usize = 5;
 
 /// The share of test rows with a copy among the training rows that deserves a warning, in percent.
 const NOTABLE_PERCENT: usize = 10;
@@ -117,17 +119,7 @@ pub(crate) fn join_similar(
         }
     }
 
-    // The least position would send large groups to the test split.
-    let mut leaders = identities[..roots.len()].to_vec();
-    for (identity, root) in identities.iter().zip(&roots) {
-        leaders[*root] = std::cmp::min_by_key(leaders[*root], *identity, |identity| {
-            identity.position.swap_bytes()
-        });
-    }
-
-    for (identity, root) in identities.iter_mut().zip(roots) {
-        identity.group = leaders[root].position;
-    }
+    regroup(identities, roots);
     if copies == 0 {
         return None;
     }

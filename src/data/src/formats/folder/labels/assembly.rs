@@ -9,8 +9,15 @@ use crate::{
         folder::listing::{Inventory, ListedFile, ListedTarget, Survey},
         tree::FileTree,
     },
-    label::{MAX_CLASSES, splits::Split},
-    source::remark::{Remark, others},
+    label::{
+        MAX_CLASSES,
+        doubts::{are_placeholders, placeholder_warning},
+        splits::Split,
+    },
+    source::{
+        hints::Hints,
+        remark::{Remark, others},
+    },
     summary::{counted, listed},
     text::{NameIndex, composed, shown, shown_bytes},
 };
@@ -34,6 +41,29 @@ pub(super) struct Labels {
     /// The number of lists that were used.
     pub(super) lists: usize,
     pub(super) remarks: Vec<String>,
+}
+
+impl Labels {
+    /// Takes the targets of a split for unknown if they are all the same, and warns of that.
+    pub(super) fn withhold_placeholders(&mut self, hints: &Hints) -> Option<Remark> {
+        let has_train =
+            self.of_images.iter().flatten().any(|label| label.split == Some(Split::Train));
+        if self.target.is_none() || !has_train {
+            return None;
+        }
+
+        let mut warning = None;
+        for split in [Split::Validation, Split::Test].map(Some) {
+            let own = self.of_images.iter().flatten().filter(|label| label.split == split);
+            if are_placeholders(own.map(|label| &label.class), hints) {
+                for label in &mut self.of_images {
+                    label.take_if(|label| label.split == split);
+                }
+                warning = Some(placeholder_warning("the test split"));
+            }
+        }
+        warning
+    }
 }
 
 pub(super) fn assemble(

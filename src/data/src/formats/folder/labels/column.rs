@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    formats::folder::listing::ListedTarget,
+    formats::{folder::listing::ListedTarget, table::Sheet},
     label::{
         collector::{SampleTarget, TargetForm},
-        columns::{Cells, OneHot, is_withheld},
+        columns::{Cells, OneHot, first_odd_flag, is_withheld},
         joined::{Joining, is_combination, without_zero_fraction},
         names::{MANY_LABELS, MAX_LABEL, quantity_refusal, unlabelled_marks},
         targets::Task,
@@ -35,8 +35,8 @@ pub(super) struct Rows<'a> {
 
     /// Whether the file's name says that it has a column for each class.
     pub(super) is_one_hot: bool,
-    /// Reads a cell of a column as a number.
-    pub(super) number: &'a dyn Fn(usize, &str) -> Option<f64>,
+    /// The whole list, which has the notation of each column.
+    pub(super) sheet: &'a Sheet,
     pub(super) hints: &'a Hints,
 }
 
@@ -191,7 +191,7 @@ impl Rows<'_> {
         // Numbers without a header are the classes of a research set.
         let header = &self.header[column];
         if !header.is_empty()
-            && let Some(reason) = quantity_refusal(header, &counts)
+            && let Some(reason) = quantity_refusal(header, &counts, self.hints)
         {
             return Err(error(format!("has no classes in {name}: {reason}")));
         }
@@ -237,7 +237,7 @@ impl Rows<'_> {
     }
 
     fn number_at(&self, row: usize, column: usize) -> Option<f64> {
-        (self.number)(column, self.table.cell(row, column))
+        self.sheet.number_like(column, self.table.cell(row, column))
     }
 
     /// The numbers of a column, and the other cells that are filled in.
@@ -296,8 +296,25 @@ impl Rows<'_> {
                 self.title(column)
             )));
         }
+        self.refuse(
+            column,
+            self.sheet.first_misfit(column, self.numbered_cells(column), self.hints),
+        )?;
         let cells = self.cells(|row| self.number_at(row, column).map(SampleTarget::Number));
         Ok(self.single_column(column, cells, TargetForm::Number))
+    }
+
+    fn numbered_cells(&self, column: usize) -> impl Iterator<Item = (usize, &str)> + Clone {
+        (0..self.table.rows()).map(move |row| (row, self.table.cell(row, column)))
+    }
+
+    /// Fails if a row of this column has a cell that does not fit.
+    fn refuse(&self, column: usize, misfit: Option<(usize, String)>) -> Result<(), LabelError> {
+        let Some((row, reason)) = misfit else { return Ok(()) };
+        let (column, name) = (self.title(column), self.name_of(row));
+        Err(LabelError::Unusable(format!(
+            "cannot be learnt from, in the column {column} of {name}: {reason}"
+        )))
     }
 
     /// The quantity in a list that has no classes, if its column is clearly meant to be learnt.
@@ -320,17 +337,17 @@ impl Rows<'_> {
         let has_fraction = numbers.iter().any(|number| number.fract() != 0.0);
         let is_varied = counts.len() > MANY_LABELS && counts.len() * 2 > numbers.len();
         let is_named = self.hints.label.is_some() || list_rank(header).is_some();
-        (has_fraction || quantity_refusal(header, &counts).is_some())
+        (has_fraction || quantity_refusal(header, &counts, self.hints).is_some())
             .then_some(Quantity { may_be_classes: is_named && !has_fraction && !is_varied })
     }
 
     pub(super) fn sets(&self) -> Result<Column, LabelError> {
         if let Some(name) = &self.hints.label {
-            return Ok(self.joined(self.find(name)?));
+            return self.joined(self.find(name)?);
         }
         if !self.hints.label_columns.is_empty() {
             let columns = self.hints.label_columns.iter().map(|name| self.find(name));
-            return Ok(self.flags(columns.collect::<Result<_, _>>()?));
+            return self.flags(columns.collect::<Result<_, _>>()?);
         }
 
         let (mut flags, mut others): (Vec<_>, Vec<_>) =
@@ -342,13 +359,13 @@ impl Rows<'_> {
             .iter()
             .any(|column| list_rank(&self.header[*column]).is_some_and(|rank| rank <= 1));
         if (flags.len() > 1 && !has_named) || (flags.len() == 1 && others.is_empty()) {
-            return Ok(self.flags(flags));
+            return self.flags(flags);
         }
-        Ok(self.joined(self.only(others, "the labels")?))
+        self.joined(self.only(others, "the labels")?)
     }
 
     /// The cells stay as they are, because their separator is found in all lists together.
-    fn joined(&self, column: usize) -> Column {
+    fn joined(&self, column: usize) -> Result<Column, LabelError> {
         if self.table.is_single_label(column, self.hints) {
             return self.flags(vec![column]);
         }
@@ -357,10 +374,14 @@ impl Rows<'_> {
             _ if is_withheld(cell) => String::new(),
             _ => cell.to_owned(),
         });
-        self.single_column(column, cells.collect(), TargetForm::Joined(Joining::default()))
+        Ok(self.single_column(column, cells.collect(), TargetForm::Joined(Joining::default())))
     }
 
-    fn flags(&self, mut columns: Vec<usize>) -> Column {
+    fn flags(&self, mut columns: Vec<usize>) -> Result<Column, LabelError> {
+        for &column in &columns {
+            self.refuse(column, first_odd_flag(self.numbered_cells(column), self.hints))?;
+        }
+
         columns.sort_by_key(|column| self.column_name(*column));
         columns.dedup();
         let names = Vec::from_iter(columns.iter().map(|column| self.column_name(*column)));
@@ -369,12 +390,12 @@ impl Rows<'_> {
             SampleTarget::of_flags(names.iter().zip(cells))
         });
         let target = ListedTarget { form: TargetForm::Flags(names), column: String::new() };
-        Column {
+        Ok(Column {
             labels,
             name: "the columns of 0 and 1".to_owned(),
             is_certain: true,
             target: Some(target),
-        }
+        })
     }
 
     fn cells(&self, target: impl Fn(usize) -> Option<SampleTarget>) -> Vec<String> {

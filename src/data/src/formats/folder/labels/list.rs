@@ -111,7 +111,7 @@ impl<'a> List<'a> {
             split_column: split_column.as_ref().map(|column| column.index),
 
             is_one_hot: path.file() == "_classes.csv",
-            number: &|column, cell| table.number(column, cell),
+            sheet: &table.sheet,
             hints,
         };
         let has_endings = rows.table.column(names).any(|name| has_sample_ending(name.as_bytes()));
@@ -353,11 +353,6 @@ impl Table {
             Some(_) => "",
             None => self.sheet.header().map_or("", |header| &header[column]),
         }
-    }
-
-    /// The number in a cell of this column.
-    pub(super) fn number(&self, column: usize, cell: &str) -> Option<f64> {
-        self.sheet.number_like(column, cell)
     }
 
     pub(super) fn remarks(&self) -> Vec<String> {

@@ -57,6 +57,8 @@ pub(crate) struct Expected {
     pub(crate) task: Task,
     pub(crate) behaviour: Behaviour,
     pub(crate) declared: Declarations,
+    /// The name of the number that a model has learnt, and its size in training.
+    pub(crate) target_size: Option<(String, f64)>,
 }
 
 impl Expected {
@@ -86,17 +88,23 @@ impl Expected {
             finds_text: matches!(hints.text, TextColumns::Detected | TextColumns::Required),
             task,
             behaviour: *hints.behaviour(),
+            target_size: hints.target_size(),
             declared: hints.declared.clone(),
         }
     }
 
     /// For a list of files and their labels. All versions have parsed its text alike.
     pub(crate) fn for_list(hints: &Hints) -> Self {
-        let keeps_declared_types = hints.behaviour().keeps_declared_types;
+        let Behaviour { keeps_declared_types, reads_whole_targets, .. } = *hints.behaviour();
         Self {
             is_list: true,
             task: hints.named_task().unwrap_or_default(),
-            behaviour: Behaviour { keeps_declared_types, ..Behaviour::default() },
+            behaviour: Behaviour {
+                keeps_declared_types,
+                reads_whole_targets,
+                ..Behaviour::default()
+            },
+            target_size: hints.target_size(),
             declared: hints.declared.clone(),
             ..Self::default()
         }

@@ -23,6 +23,7 @@ use crate::{
     label::{
         collector::TargetForm,
         columns::OneHot,
+        doubts::placeholder_warning,
         names::unlabelled_marks,
         splits::{Split, SplitColumn},
         vocabulary::is_missing,
@@ -115,6 +116,10 @@ pub(super) fn tables(
         return Err(sheet.error_at(None, None, reason.to_owned()));
     }
 
+    if reading.table.is_empty() {
+        sheet.check_declared()?;
+    }
+
     let mut tests = Vec::new();
     let mut remarks = Vec::from_iter(others(choice.remark));
     let reads_tests = hints.behaviour().reads_more_table_formats || !choice.are_doubtful;
@@ -137,7 +142,15 @@ pub(super) fn tables(
     let mut filter = RowFilter::new(&labels, targets, hints);
     let mut test = None;
     for other in tests {
-        let own_targets = targets.and_then(|targets| targets.in_test(&sheet, &other));
+        let own_targets = targets.and_then(|targets| targets.in_test(&sheet, &other, hints));
+        if !reading.test_only
+            && own_targets
+                .as_ref()
+                .is_some_and(|own| own.are_placeholders(&other, 0..other.rows(), hints))
+        {
+            remarks.push(placeholder_warning(&shown_path(other.file())));
+            continue;
+        }
         if let Some(column) = other.find(&sheet.names()[target.column])
             && own_targets.is_some() == targets.is_some()
             && !(has_names(targets)
@@ -156,7 +169,8 @@ pub(super) fn tables(
         && test.is_none()
         && !choice.is_test
     {
-        filter = with_splits(&sheet, target.column, targets, splits, hints).unwrap_or(filter);
+        filter = with_splits(&sheet, target.column, targets, splits, hints, &mut remarks)
+            .unwrap_or(filter);
         if filter.has_tests() {
             remarks.push(Remark::Other(format!(
                 "`{}` gives the test rows (--ignore it to hold out a --test-share instead)",
@@ -269,6 +283,7 @@ fn with_splits(
     targets: Option<&TargetColumns>,
     splits: SplitColumn,
     hints: &Hints,
+    remarks: &mut Vec<Remark>,
 ) -> Option<RowFilter> {
     let mut labels = BTreeMap::<Option<Split>, BTreeSet<&str>>::new();
     for row in 0..sheet.rows() {
@@ -282,6 +297,14 @@ fn with_splits(
     }
 
     let trained = labels.remove(&Some(Split::Train))?;
+    labels.retain(|split, _| {
+        let rows =
+            (0..sheet.rows()).filter(|row| splits.split(sheet.cell(*row, splits.index)) == *split);
+        let is_withheld = split.is_some()
+            && targets.is_some_and(|targets| targets.are_placeholders(sheet, rows, hints));
+        remarks.extend(is_withheld.then(|| placeholder_warning("the test split")));
+        !is_withheld
+    });
     let test = labels
         .iter()
         .rfind(|(_, own)| !has_names(targets) || !are_withheld(own, &trained, hints))

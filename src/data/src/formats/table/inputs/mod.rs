@@ -11,6 +11,7 @@ pub(super) mod text_columns;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::{
+    dialect::parsed::ColumnType,
     identifiers::is_row_id,
     rows::{LabelledRows, Unused},
     sheet::Sheet,
@@ -151,7 +152,7 @@ fn each_column<T: Send + Sync>(
 
 /// The numbers in these rows; `None` for a column of texts.
 fn numbers(sheet: &Sheet, column: usize, rows: &[usize]) -> Option<Fitted<f64>> {
-    if !holds_numbers(sheet, column) {
+    if holds_codes(sheet, column) || !holds_numbers(sheet, column) {
         return None;
     }
     if is_row_id(sheet, column) {
@@ -200,7 +201,8 @@ fn profiles(sheet: &Sheet, column: usize, rows: &Sample<'_>, hints: &Hints) -> F
     let first =
         rows.by_hash.iter().map(|&row| sheet.text(row, column)).filter(|text| !text.is_empty());
     let first: Vec<&str> = first.take(MAX_DATES).collect();
-    let Some(parts) = DatePart::all_of(&first, hints.date_order) else {
+    let parts = DatePart::all_of(&first, hints.date_order);
+    let (Some(parts), false) = (parts, sheet.is_categorical(column)) else {
         return Profile::of_texts(name, texts).map(|profile| vec![profile]).map_err(|reason| {
             let wording = free_text::Wording::new(first.iter().copied());
             if wording.is_some_and(|wording| wording.is_varied) { PHRASES } else { reason }
@@ -231,6 +233,19 @@ fn standardised(sheet: &Sheet, column: usize, rows: &[usize]) -> Fitted<Column> 
         inputs.extend(Column::of(name, Some(text), &Vec::from_iter(indicator)));
     }
     if inputs.is_empty() { Err(CONSTANT) } else { Ok(inputs) }
+}
+
+/// Whether a column is declared to hold categories, or strings of digits that recur as categories do.
+fn holds_codes(sheet: &Sheet, column: usize) -> bool {
+    match sheet.declared_type(column) {
+        Some(ColumnType::Category) => true,
+        Some(ColumnType::Text) => {
+            let mut cells = (0..sheet.rows()).flat_map(|row| sheet.text(row, column).bytes());
+            let most = MAX_CATEGORIES.min(sheet.rows() / MIN_ROWS);
+            cells.all(|byte| byte.is_ascii_digit()) && sheet.as_cells().values(column).len() <= most
+        }
+        Some(ColumnType::Number) | None => false,
+    }
 }
 
 /// Whether a column is one of numbers, perhaps with odd cells, judged by all its rows.

@@ -62,6 +62,29 @@ pub(in crate::formats::table) fn of_columns(
     roles
 }
 
+/// Fails if a model's `inputs` contradict the target, or what the user has declared.
+pub(in crate::formats::table) fn check_inherited(
+    table: &LabelledRows,
+    inputs: &[Column],
+    hints: &Hints,
+) -> Result<(), DataError> {
+    let sheet = &table.sheet;
+    for own in Column::by_source(inputs) {
+        let Some(column) = sheet.find(Column::source(own)) else { continue };
+        let is_declared =
+            hints.declared.categorical.iter().any(|name| sheet.find(name) == Some(column));
+        let reason = if table.is_target(column) && hints.behaviour().reads_whole_targets {
+            "the model reads it as an input, so it cannot be the target; choose another --target, or train a new model without --init"
+        } else if is_declared && own[0].text.is_none() {
+            "the model does not read it as categories; leave it out of --categorical, or train a new model without --init"
+        } else {
+            continue;
+        };
+        return Err(sheet.error_at(None, Some(column), reason.to_owned()));
+    }
+    Ok(())
+}
+
 /// A remark on the categories, ranges and columns of the training rows that `inputs` lack.
 pub(in crate::formats::table) fn ignored_by_model(
     LabelledRows { sheet, column: label, unused, .. }: &LabelledRows,

@@ -48,8 +48,11 @@ pub(in crate::formats::table) fn remark(
     let (gives, pronoun) = if names.len() == 1 { ("gives", "it") } else { ("each give", "them") };
     let finding = format!("`{listed}` {gives} the label away");
     let advice = "If new rows will not have that, take it out of the table";
+    let anew = if hints.has_inherited_inputs { ", and leave out --init" } else { "" };
     (!names.is_empty()).then(|| Remark::Leak {
-        text: format!("{finding} (if new rows will not have {pronoun}, add --ignore {flags})"),
+        text: format!(
+            "{finding} (if new rows will not have {pronoun}, add --ignore {flags}{anew})"
+        ),
         plain: format!("{finding}, so the {} may be too high. {advice}", hints.score_name()),
     })
 }

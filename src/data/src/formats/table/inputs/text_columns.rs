@@ -88,7 +88,7 @@ fn detect(
 ) -> Option<f64> {
     let sheet = &table.sheet;
     let name = &sheet.names()[column];
-    if name.len() > MAX_NAME_BYTES {
+    if name.len() > MAX_NAME_BYTES || sheet.is_categorical(column) {
         return None;
     }
     if sheet.has_documents() {

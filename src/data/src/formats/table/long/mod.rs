@@ -13,10 +13,11 @@ use super::{
     },
     division::capacity,
     encoder::{Encoder, Flaws},
-    row_identity::RowIdentities,
+    row_identity::{RowIdentities, distinct_share},
     rows::{LabelledRows, sketches},
     sheet::Sheet,
     targets::{Classes, Learnt, Refusal},
+    time::Clock,
 };
 use crate::{
     cancelled::TryWatch,
@@ -30,13 +31,14 @@ use crate::{
         remark::{Remark, others},
     },
     split::{
-        Sample,
+        Fingerprint, Sample,
         division::{
             Splitter,
-            seen::{Identities, threshold},
+            repeats::join_repeats,
+            seen::{Identities, Identity, threshold},
             similar_texts::{self, Sketch},
         },
-        fingerprint, interleave,
+        fingerprint, interleave, time,
     },
     store::{records::SampleStore, rows::StoredRows, texts::Texts, workspace::Workspace},
     text::thousands,
@@ -46,12 +48,16 @@ use crate::{
 const ROW_BYTES: u64 = 135;
 const COMPARED_ROW_BYTES: u64 = 240;
 
+/// What its rank in time adds.
+const TIME_BYTES: u64 = 48;
+
 /// What each of its texts adds.
 const TEXT_BYTES: u64 = 200;
 
 fn row_bytes(job: Job<'_>) -> u64 {
     let plain = if job.hints.has_inherited_inputs { COMPARED_ROW_BYTES } else { ROW_BYTES };
-    plain + TEXT_BYTES * job.text_columns.len() as u64
+    let of_time = if job.clock.is_some() { TIME_BYTES } else { 0 };
+    plain + of_time + TEXT_BYTES * job.text_columns.len() as u64
 }
 
 pub(super) fn encode(
@@ -66,6 +72,7 @@ pub(super) fn encode(
     memory::require(count as u64 * row_bytes(job)).map_err(unreadable(file))?;
     let mut of_sample = RowIdentities::of(&tables.first, tables.test.as_ref(), job.subject());
     let Inputs { inputs, mut details, unused } = fit(job, &of_sample, remarks)?;
+    remarks.extend(job.neighbour_warning(&of_sample.identities.by_row, &unused));
     of_sample.adapt_to(&inputs, hints);
     let hints = &hints.clone().with_details(&details);
 
@@ -74,7 +81,7 @@ pub(super) fn encode(
     let texts = Texts::new(&workspace.folder, Column::texts(&inputs).count());
     let mut scan = Scan::new(rows, texts, count, &of_sample, &inputs, hints);
     let (learnt, first_count) = scan_all(job, &mut scan, remarks, watch)?;
-    let Scanned { rows, mut identities, labels, lines, are_tests, texts, sketches } =
+    let Scanned { rows, mut identities, labels, lines, are_tests, texts, sketches, times } =
         scan.finish(remarks);
     let grouped = similar_texts::join_similar(&mut identities.by_row, &sketches);
     if !tables.has_own_split() {
@@ -90,7 +97,7 @@ pub(super) fn encode(
     });
     let samples = Vec::from_iter(samples);
     job.check_not_quantity(&learnt, &samples[..first_count], remarks)?;
-    let groups = Vec::from_iter(by_row.iter().map(|identity| identity.group as usize));
+    let groups = groups(by_row, times);
     let is_test = |row: usize| tables.is_test || row >= first_count || are_tests[row];
     let capacity = capacity(&learnt, &inputs);
     let splitter = Splitter {
@@ -104,9 +111,9 @@ pub(super) fn encode(
         hints,
     };
     let mut division = splitter.divide(samples);
-    drop(groups);
+    let groups = Vec::from_iter(groups.into_iter().map(|group| group as u32));
     if division.is_too_small {
-        return Err(super::too_few_rows(&tables.first, &learnt, job.subject()).into());
+        return Err(super::too_few_rows(job, &learnt).into());
     }
     remarks.extend(take(&mut division.remarks));
     if !sketches.is_empty() {
@@ -124,11 +131,21 @@ pub(super) fn encode(
         inputs: Inputs { inputs, details, unused },
         splits: stored,
         learnt,
-        groups: train.iter().map(|sample| by_row[sample.row].group as u32).collect(),
+        groups: train.iter().map(|sample| groups[sample.row]).collect(),
         fingerprints: trained.map(|sample| by_row[sample.row].fingerprint).collect(),
         test_lines: test.iter().map(|sample| lines[sample.row] as usize).collect(),
         texts: texts.select(splits.iter().flatten().map(|sample| sample.row)),
     })
+}
+
+/// The group of each row, or its rank in time. `times` are those of the first table, if it has any.
+fn groups(identities: &[Identity], mut times: Vec<f64>) -> Vec<usize> {
+    let groups = Vec::from_iter(identities.iter().map(|identity| identity.group as usize));
+    if times.is_empty() {
+        return groups;
+    }
+    times.resize(groups.len(), f64::INFINITY);
+    time::ranks(&times, &groups)
 }
 
 /// Returns what is learnt, and the number of rows of the first table.
@@ -140,7 +157,9 @@ fn scan_all(
 ) -> Result<(Learnt, usize), Refusal> {
     let Job { tables, hints, .. } = job;
     scan.collector = job.collector()?;
+    scan.clock = job.clock;
     let label_cells = scan.add(&tables.first, job.subject(), job.compared_texts, remarks, watch)?;
+    scan.clock = None;
     let first_count = scan.count();
     if scan.collector.is_some()
         && let Some(test) = &tables.test
@@ -149,7 +168,7 @@ fn scan_all(
     }
 
     if let Some(collector) = scan.collector.take() {
-        return Ok((job.collected(collector)?, first_count));
+        return Ok((job.collected(collector, remarks)?, first_count));
     }
     let classes = Classes::of(
         &label_cells,
@@ -187,9 +206,20 @@ fn fit(
     };
     let held_out = if job.tables.has_own_split() { 0 } else { threshold(job.reading.share()) };
     let samples = interleave(first.samples(classes.as_ref())?);
-    let (train, test): (Vec<_>, Vec<_>) = samples.into_iter().partition(|sample| {
-        of_sample.identities.by_row[sample.row].group >= held_out && !first.is_test(sample.row)
-    });
+    let [train, test] = match job.clock {
+        Some(clock) if held_out > 0 => time::hold_out_latest(
+            samples,
+            &clock.ranks(first, &first.groups(None))?,
+            job.reading.share(),
+        ),
+        _ => {
+            let sides: (Vec<_>, Vec<_>) = samples.into_iter().partition(|sample| {
+                of_sample.identities.by_row[sample.row].group >= held_out
+                    && !first.is_test(sample.row)
+            });
+            sides.into()
+        }
+    };
     if job.reading.table.is_empty() && sheet.is_sample() {
         let count = thousands(train.len() as u64);
         remarks.push(Remark::Other(format!(
@@ -214,6 +244,8 @@ struct Scanned {
     texts: Texts,
     /// Empty without free text.
     sketches: Vec<Option<Sketch>>,
+    /// Empty without a column of times.
+    times: Vec<f64>,
 }
 
 /// The different cells of a label column, each with its first line.
@@ -261,6 +293,10 @@ struct Scan<'a> {
     /// Takes the targets instead, unless they are classes.
     collector: Option<Collector>,
     flaws: Flaws,
+    clock: Option<Clock>,
+    /// The columns in which equal rows have still to be joined, if any, and a hash of those for each row.
+    repeat_columns: Vec<usize>,
+    repeats: Vec<Fingerprint>,
 }
 
 impl<'a> Scan<'a> {
@@ -282,7 +318,12 @@ impl<'a> Scan<'a> {
             lines: Vec::with_capacity(total),
             texts,
             sketches: Vec::new(),
+            times: Vec::new(),
         };
+        let mut repeat_columns = of_sample.repeat_columns(inputs, hints);
+        if of_sample.are_positions(&repeat_columns) {
+            repeat_columns.clear();
+        }
 
         Self {
             of_sample,
@@ -293,6 +334,9 @@ impl<'a> Scan<'a> {
             unlabelled: Vec::new(),
             collector: None,
             flaws: Flaws::default(),
+            clock: None,
+            repeat_columns,
+            repeats: Vec::new(),
         }
     }
 
@@ -320,6 +364,7 @@ impl<'a> Scan<'a> {
             let sketches = sketches(block, compared_texts);
             let used = filter.select(block, *column, self.hints)?;
             left_out.add(&used);
+            self.note_groups(block, &used)?;
             if let Some((targets, collector)) = filter.targets.as_ref().zip(self.collector.as_mut())
             {
                 targets.collect(block, &used, collector)?;
@@ -356,6 +401,20 @@ impl<'a> Scan<'a> {
         Ok(sheet.with_cells(*column, &spellings.cells))
     }
 
+    /// Keeps what orders and joins these rows.
+    fn note_groups(&mut self, block: &Sheet, rows: &[usize]) -> Result<(), DataError> {
+        if !self.repeat_columns.is_empty() {
+            let hashes = self.of_sample.fingerprints_in(block, &self.repeat_columns);
+            self.repeats.extend(rows.iter().map(|row| hashes[*row]));
+        }
+        if let Some(clock) = self.clock {
+            for &row in rows {
+                self.done.times.push(clock.read(block, row)?);
+            }
+        }
+        Ok(())
+    }
+
     /// Labels the rows of the last table.
     fn label(&mut self, cells: &Sheet, classes: &Classes) -> Result<(), DataError> {
         let labels: Vec<Label> =
@@ -366,7 +425,10 @@ impl<'a> Scan<'a> {
         Ok(())
     }
 
-    fn finish(self, remarks: &mut Vec<Remark>) -> Scanned {
+    fn finish(mut self, remarks: &mut Vec<Remark>) -> Scanned {
+        if !self.repeats.is_empty() && distinct_share(&self.repeats) < 1.0 {
+            join_repeats(&mut self.done.identities.by_row, &self.repeats);
+        }
         remarks.extend(self.flaws.remarks());
         self.done
     }

@@ -125,6 +125,43 @@ fn blocks_give_the_targets_of_a_table_in_memory() {
 }
 
 #[test]
+fn blocks_keep_repeats_together_and_test_on_the_latest_rows() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("a.csv");
+    let row = |at: usize| {
+        let thing = at * 7 % 3000 / 3;
+        let level = if at == 5 { "-200".to_owned() } else { format!("{thing}.{}", 1 + at % 3) };
+        format!("{at},{thing},{}.5,{}.5,{level}\n", thing * 37 % 997, thing * 91 % 991)
+    };
+    fs::write(&path, format!("id,day,u,v,level\n{}", String::from_iter((0..3000).map(row))))
+        .unwrap();
+
+    for time_column in [None, Some("day".to_owned())] {
+        let mut hints =
+            Hints { task: Some(Task::Regression), is_detailed: true, ..Hints::default() };
+        hints.declared.missing = vec!["-200".to_owned()];
+        hints.declared.time_column.clone_from(&time_column);
+        let reading = Reading::default();
+        let tables = tables(&path, None, &reading, &hints, TINY, &mut |_, _| Ok(())).unwrap();
+        let data =
+            into_set(&tables, &reading, &hints, &Workspace::default(), &mut |_, _| Ok(())).unwrap();
+
+        let things = Vec::from_iter(target_rows(&data).iter().map(|row| row[0] as usize));
+        let (train, test) = things.split_at(data.train_split().count());
+        assert!(
+            things.len() == 2999
+                && test.len() > 200
+                && test.iter().all(|thing| !train.contains(thing))
+        );
+        assert_eq!(train.iter().max() < test.iter().min(), time_column.is_some());
+        for fold in data.folds(5) {
+            let held_out = Vec::from_iter(fold.held_out.iter().map(|at| train[*at as usize]));
+            assert!(fold.learnt.iter().all(|at| !held_out.contains(&train[*at as usize])));
+        }
+    }
+}
+
+#[test]
 fn a_reading_in_blocks_can_be_cancelled() {
     let folder = tempfile::tempdir().unwrap();
     let rows = String::from_iter((0..120).map(|at| format!("{at}.5,{}\n", ["oak", "elm"][at % 2])));

@@ -1,8 +1,10 @@
 //! Small tables: as spreadsheets write them, and those that are refused.
 
 mod accounts;
+mod declarations;
 mod dialects;
 mod folders;
+mod groups;
 mod labels;
 mod targets;
 mod texts;

@@ -4,15 +4,19 @@ use std::fs;
 
 use crate::{Data, Hints, Reading, Source, Task, TextColumns, fixtures::target_rows};
 
-fn table(header: &str, row: impl Fn(usize) -> String) -> String {
+pub(super) fn table(header: &str, row: impl Fn(usize) -> String) -> String {
     (0..200).fold(format!("{header}\n"), |text, at| text + &row(at) + "\n")
 }
 
-fn with_task(task: Task) -> Hints {
+pub(super) fn with_task(task: Task) -> Hints {
     Hints { task: Some(task), ..Hints::default() }
 }
 
-fn read_files(files: &[(&str, &str)], reading: &Reading, hints: &Hints) -> Result<Data, String> {
+pub(super) fn read_files(
+    files: &[(&str, &str)],
+    reading: &Reading,
+    hints: &Hints,
+) -> Result<Data, String> {
     let folder = tempfile::tempdir().unwrap();
     for (name, text) in files {
         let path = folder.path().join(name);
@@ -25,19 +29,19 @@ fn read_files(files: &[(&str, &str)], reading: &Reading, hints: &Hints) -> Resul
     source.read_with(reading, hints, &mut |_, _| {}).map_err(|error| error.to_string())
 }
 
-fn read(text: &str, hints: &Hints) -> Result<Data, String> {
+pub(super) fn read(text: &str, hints: &Hints) -> Result<Data, String> {
     read_files(&[("a.csv", text)], &Reading::default(), hints)
 }
 
 #[track_caller]
-fn says(text: &str, hints: &Hints, parts: &str) {
+pub(super) fn says(text: &str, hints: &Hints, parts: &str) {
     let answer = read(text, hints)
         .map_or_else(|error| format!("refused: {error}"), |data| data.found().unwrap());
     assert!(parts.split(" .. ").all(|part| answer.contains(part)), "{answer}");
 }
 
 /// An input that is no row number.
-fn x(at: usize) -> String {
+pub(super) fn x(at: usize) -> String {
     format!("{}.5", at * 37 % 211)
 }
 
@@ -69,11 +73,16 @@ fn regression_reads_any_numbers_and_counts_the_rest() {
     let regression = &with_task(Task::Regression);
     let cells = ["-1", "-999", "\"$1,200.50\"", "$3", "0.1", "", "NaN", "?", "inf", "tall"];
     let untidy = table("target,x", |at| format!("{},{}", cells[at % 10], x(at)));
-    says(&untidy, regression, "by its name .. 100 rows without a number to learn left out");
-    let mut numbers = target_rows(&read(&untidy, regression).unwrap()).concat();
-    numbers.sort_by(f64::total_cmp);
-    numbers.dedup();
-    assert_eq!(numbers, [-999.0, -1.0, 0.1, 3.0, 1200.5]);
+    says(&untidy, regression, "refused .. `inf` .. --missing");
+    let mut declared = regression.clone();
+    declared.declared.missing = vec!["inf".to_owned(), "tall".to_owned()];
+    for hints in [&declared, &Hints { rules: crate::Rules::V07, ..regression.clone() }] {
+        says(&untidy, hints, "by its name .. 100 rows without a number to learn left out");
+        let mut numbers = target_rows(&read(&untidy, hints).unwrap()).concat();
+        numbers.sort_by(f64::total_cmp);
+        numbers.dedup();
+        assert_eq!(numbers, [-999.0, -1.0, 0.1, 3.0, 1200.5]);
+    }
 
     let kinds = table("x,kind", |at| format!("{},{}", x(at), ["oak", "elm"][at % 2]));
     says(&kinds, regression, "refused .. regression needs numbers .. --target");
@@ -172,10 +181,11 @@ fn further_files_are_read_as_in_training() {
 #[test]
 fn a_column_of_splits_keeps_each_row_with_its_number() {
     let split = |at: usize| ["test", "train", "train", "train"][at % 4];
-    let text = table("split,x,y", |at| format!("{},{},{}.25", split(at), x(at), at % 4));
+    let text = table("split,x,y", |at| format!("{},{},{}.{}5", split(at), x(at), at % 4, at % 3));
     let data = read(&text, &Hints::default()).unwrap();
     let numbers = target_rows(&data).concat();
-    assert!(numbers[..150].iter().all(|number| *number > 1.0) && numbers[150..] == [0.25; 50]);
+    assert!(numbers[..150].iter().all(|number| *number > 1.0) && numbers.len() == 200);
+    assert!(numbers[150..].iter().all(|number| [0.05, 0.15, 0.25].contains(number)));
 }
 
 #[test]

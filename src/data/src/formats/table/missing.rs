@@ -1,0 +1,45 @@
+//! The values that the user has declared to be missing.
+
+use super::{dialect::Records, sheet::Sheet};
+use crate::formats::numeral::{Mark, Numeral};
+
+/// Replaces a missing value. It is unknown as an input, as a class, as a number and as a set of labels.
+const UNKNOWN: &str = "#N/A";
+
+/// The column that an item of `--missing` is for, if it names one, and its value.
+pub(super) fn parts(item: &str) -> (Option<&str>, &str) {
+    match item.split_once('=') {
+        Some((column, value)) => ((!column.is_empty()).then_some(column.trim()), value.trim()),
+        None => (None, item.trim()),
+    }
+}
+
+/// Numbers are compared by value, because programs write -200 as `-200.0` and `-200,0` too.
+fn value_of(cell: &str) -> Option<f64> {
+    let numeral = Numeral::of(cell)?;
+    numeral.value(Mark::Point).or_else(|| numeral.value(Mark::Comma))
+}
+
+/// The records of a sheet, with [`UNKNOWN`] for the values that these items of `--missing` name.
+pub(super) fn replaced(sheet: &Sheet, records: &Records, items: &[String]) -> Records {
+    let mut by_column = vec![Vec::new(); sheet.names().len()];
+    for (name, value) in items.iter().map(|item| parts(item)) {
+        for (column, values) in by_column.iter_mut().enumerate() {
+            if name.is_none_or(|name| sheet.find(name) == Some(column)) {
+                values.push((value, value_of(value)));
+            }
+        }
+    }
+
+    let mut known = Records::default();
+    for row in 0..records.count() {
+        let cells = records.cells(row).enumerate().map(|(column, cell)| {
+            let is_missing = by_column.get(column).into_iter().flatten().any(|(text, number)| {
+                cell == *text || (number.is_some() && *number == value_of(cell))
+            });
+            if is_missing { UNKNOWN } else { cell }
+        });
+        known.push_changed(records.line(row), cells);
+    }
+    known
+}

@@ -1,0 +1,128 @@
+//! Signs that a target is not what the user takes it for. Each is a test of the values, whatever their language.
+
+use std::collections::BTreeMap;
+
+use super::{joined::is_sign, vocabulary::is_missing};
+use crate::{
+    source::{hints::Hints, remark::Remark},
+    summary::counted,
+    text::{folded, shown},
+};
+
+/// Samples that are needed to tell a recurring value from chance.
+const MIN_RECURRING: usize = 3;
+
+/// Different codes at one end of a range, as 98 and 99, at most.
+const MAX_CODES: usize = 3;
+
+/// A spike's distance is compared with the span of the nearest quarter of the other values, and at least of so many.
+const MIN_NEAREST: usize = 10;
+
+/// A run of samples without labels is no chance if it is less likely than e to the minus this.
+const SURPRISE: f64 = 20.0;
+
+/// Whether the targets of a test split are all the same, and so only stand in for the true ones.
+pub(crate) fn are_placeholders<T: PartialEq>(
+    mut targets: impl Iterator<Item = T>,
+    hints: &Hints,
+) -> bool {
+    let first = targets.next();
+    let count = targets.try_fold(1, |count, other| (Some(other) == first).then_some(count + 1));
+    hints.behaviour().withholds_constant_tests && count >= Some(MIN_RECURRING)
+}
+
+pub(crate) fn placeholder_warning(split: &str) -> Remark {
+    Remark::Doubt(format!(
+        "all samples of {split} have the same target, so it is taken for a placeholder and not tested on (`ffp2p \
+         predict` answers them)"
+    ))
+}
+
+/// Warns of a value that recurs far from all others, or as the only negative one. Codes for "missing" do that.
+pub(super) fn spike(mut numbers: Vec<f64>, column: &str) -> Option<String> {
+    numbers.sort_unstable_by(f64::total_cmp);
+    let mut values = Vec::from_iter(numbers.chunk_by(|one, other| one == other));
+    let found = spike_at_start(&values).or_else(|| {
+        values.reverse();
+        spike_at_start(&values)
+    })?;
+    let (value, samples, column) = (found[0], counted(found.len(), "sample"), shown(column));
+    Some(format!(
+        "`{column}` is {value} in {samples}, apart from all other values, and is learnt as such (if it means \
+         \"missing\", give --missing '{column}={value}')"
+    ))
+}
+
+/// `values` are sorted, and each has all its occurrences.
+fn spike_at_start<'a>(values: &[&'a [f64]]) -> Option<&'a [f64]> {
+    for codes in 1..=MAX_CODES {
+        let [spike, nearest, others @ ..] = values.get(codes - 1..)? else { return None };
+        let further =
+            others.get((others.len() / 4).max(MIN_NEAREST)).or(others.get(1..)?.last())?;
+        let is_far = (spike[0] - nearest[0]).abs() > 2.0 * (nearest[0] - further[0]).abs();
+        let is_only_negative = spike[0] < 0.0 && nearest[0] >= 0.0 && others.len() > MIN_NEAREST;
+        if spike.len() >= MIN_RECURRING && (is_far || is_only_negative) {
+            return Some(spike);
+        }
+    }
+    None
+}
+
+/// Warns of a long run of samples without labels, which nobody may have looked at. `sizes` count each sample's labels.
+pub(super) fn unlabelled_run(sizes: &[usize], column: &str) -> Option<String> {
+    let run = sizes.split(|size| *size > 0).map(<[_]>::len).max()?;
+    let others = sizes.iter().filter(|size| **size == 0).count() - run;
+    let chance = (others + 1) as f64 / (sizes.len() - run + 2) as f64;
+    let column = shown(column);
+    (run * 10 > sizes.len() && run as f64 * libm::log(chance) < -SURPRISE).then(|| {
+        format!(
+            "{} in a row have no label, and are learnt as having none (if they are still to be labelled, write NA \
+             there, or give --missing '{column}=')",
+            counted(run, "sample")
+        )
+    })
+}
+
+/// Warns of a label that is probably none of its own. `is_guessed` means that nobody has declared where labels end.
+pub(super) fn odd_label<'a>(
+    labels: impl Iterator<Item = &'a String>,
+    is_guessed: bool,
+) -> Option<String> {
+    const ADVICE: &str = "--label-separator says what stands between labels";
+    let mut by_words = BTreeMap::new();
+    for label in labels {
+        let name = shown(label);
+        if is_guessed
+            && (is_missing(label) || label.chars().all(|sign| sign.is_ascii_punctuation()))
+        {
+            return Some(format!(
+                "`{name}` is learnt as a label (an empty cell says that there is none; {ADVICE})"
+            ));
+        }
+        let lower = folded(label);
+        let words = lower.split(|sign: char| is_guessed && is_sign(sign));
+        let words = Vec::from_iter(words.filter(|word| !word.is_empty()).map(str::to_owned));
+        if let Some(twin) = by_words.insert(words, shown(label)) {
+            return Some(format!(
+                "`{twin}` and `{name}` are two labels (spell them alike if they are one; {ADVICE})"
+            ));
+        }
+    }
+
+    for (words, name) in &by_words {
+        let mut rest = &words[..];
+        let mut parts = 0;
+        while !rest.is_empty() {
+            let length = (1..=rest.len().min(words.len() - 1))
+                .rfind(|end| by_words.contains_key(&rest[..*end]));
+            parts += usize::from(length.is_some());
+            rest = &rest[length.unwrap_or(1)..];
+        }
+        if parts > 1 {
+            return Some(format!(
+                "the label `{name}` contains other labels, but is learnt as one of its own ({ADVICE})"
+            ));
+        }
+    }
+    None
+}
