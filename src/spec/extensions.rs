@@ -217,6 +217,9 @@ impl Spec {
         self.edit(|extensions| extensions.squeezed = chosen.is_squeezed());
         self.end_with_validation(original.network.layers.validation_steps());
         self.set_target(original.target().clone());
+        if let calibration_limit @ Some(_) = original.named_settings().calibration_limit {
+            self.set_named_settings(&NamedSettings { calibration_limit, ..self.named_settings() });
+        }
     }
 
     /// This spec with the conventions of its data.

@@ -607,7 +607,7 @@ impl Data {
         })
     }
 
-    /// The fingerprints of the training samples. Empty unless image files or a table were read here.
+    /// The fingerprints of the training samples, in order. Empty unless image files or a table were read here.
     #[doc(hidden)]
     pub fn fingerprints(&self) -> Vec<Fingerprint> {
         let files =

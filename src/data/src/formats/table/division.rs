@@ -105,7 +105,8 @@ impl<'a> DividedRows<'a> {
             ));
         }
 
-        let [train, mut test] = division.splits.clone().map(interleave);
+        division.splits = division.splits.map(interleave);
+        let [train, mut test] = division.splits.clone();
         for sample in &mut test {
             sample.row -= offset;
         }
