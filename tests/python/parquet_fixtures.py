@@ -1,4 +1,4 @@
-"""Writes tests/data/parquet. Needs pyarrow, pandas and pillow."""
+"""Writes tests/data/parquet. Needs fastparquet, pandas, pillow, polars and pyarrow."""
 
 import io
 import json
@@ -9,6 +9,8 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
+import pandas as pd
+import polars as pl
 import pyarrow as pa
 import pyarrow.parquet as pq
 from PIL import Image
@@ -49,6 +51,8 @@ def plants() -> None:
     }
     write("plants", columns)
     write_csv("plants", columns)
+    options = {"partition_cols": ["soil", "species"], "basename_template": "data_{i}.parquet"}
+    pd.DataFrame(columns).to_parquet(FOLDER / "partitioned", write_statistics=False, **options)
 
 
 def photos() -> None:
@@ -86,6 +90,7 @@ def types() -> None:
     }
     write("types", columns, compression="none")
     write_csv("types", columns)
+    write("brotli", {"a": [1]}, compression="brotli")
     codecs = {name: ["zstd", "gzip", "lz4"][index % 3] for index, name in enumerate(columns)}
     write("codecs", columns, compression=codecs, use_deprecated_int96_timestamps=True, store_decimal_as_integer=True)
     encodings = {
@@ -118,8 +123,46 @@ def nested() -> None:
     write("nested", columns, {"audio": {"_type": "Audio"}, "classes": classes}, compression="none")
 
 
+def times() -> None:
+    moments = pd.Series(pd.to_datetime(["2024-03-10 09:59:59", "2024-03-10 10:00:00", None, "1880-01-01 00:00:00"]))
+    zones = ["America/Los_Angeles", "Asia/Kolkata", "UTC"]
+    frame = pd.DataFrame({zone: moments.dt.tz_localize("UTC").dt.tz_convert(zone) for zone in zones})
+    frame["span"] = pd.to_timedelta(["1 days 02:03:04", "-1s", None, "0s"])
+    frame.to_csv(FOLDER / "times.csv", index=False)
+    frame.to_parquet(FOLDER / "times.parquet")
+    frame.to_parquet(FOLDER / "times_fastparquet.parquet", engine="fastparquet", compression="lz4")
+    pl.from_pandas(frame).write_parquet(FOLDER / "times_polars.parquet")
+
+    frame = pd.DataFrame({unit: pd.period_range("1969-12-31", periods=2, freq=unit) for unit in "YQMD"})
+    frame["offset"] = moments[:2].dt.tz_localize("-03:30")
+    frame["seconds"] = pd.to_timedelta([1, 90], unit="s").as_unit("s")
+    frame.to_csv(FOLDER / "periods.csv", index=False)
+    frame.to_parquet(FOLDER / "periods.parquet")
+
+
+def declared() -> None:
+    frame = pd.DataFrame({"zip": [101, 202], "town": ["7", "8"], "code": ["01", "02"], "size": [1, 1]})
+    frame = frame.astype({"zip": "category", "town": "category"})
+    frame.to_parquet(FOLDER / "categories.parquet")
+    frame.to_parquet(FOLDER / "categories_fastparquet.parquet", engine="fastparquet")
+    pq.write_table(pa.table(frame).replace_schema_metadata(), FOLDER / "categories_arrow.parquet")
+    columns = {
+        "tags": [["AC|DC", 'a "b", c'], [], None, ["x"]],
+        "numbers": [[3, 12], [], None, [7, None]],
+        "hot": [[1.0, 0.0], [float("nan"), 1.0], None, [0.0, 1.0]],
+        "bits": [[True, False], [], None, [False]],
+        "embedding": [[0.25, 1.0]] * 4,
+        "label": ["a;b", "", None, "a"],
+    }
+    write("lists", columns)
+    write("nested_label", {"size": [1, 2], "class": [{"name": "a"}] * 2, "year": [3, 4]})
+    write("embedding", {"embedding": [[0.25, 1.0]] * 2, "label": ["a", "b"]})
+    rows = range(30)
+    write("masks", {"mask": [png(row // 3) for row in rows], "image": [*map(png, rows)], "label": [0, 1, 2] * 10})
+
+
 def refused() -> None:
-    write("brotli", {"a": [1]}, compression="brotli")
+    pq.write_table(pa.table({"a": pa.array([0], pa.timestamp("ms", "Mars/Olympus"))}), FOLDER / "unknown_zone.parquet")
     text = "a" * 2**20
     repeated = pa.DictionaryArray.from_arrays([0] * 2000, [text])
     write("repeated", {"a": repeated}, compression="zstd", dictionary_pagesize_limit=2**22)
@@ -134,4 +177,6 @@ if __name__ == "__main__":
     photos()
     types()
     nested()
+    times()
+    declared()
     refused()

@@ -10,7 +10,7 @@ use crate::{
     formats::{
         folder::{embedded::Shards, listing::ListedFile, walk::all_files},
         parquet::{ParquetFile, is_parquet, is_parquet_file},
-        table::{Sheet, TableFile},
+        table::{Expected, Sheet, TableFile},
         tree::{FileTree, directory::PREVIEW_PHOTOS},
     },
     source::hints::Hints,
@@ -39,7 +39,8 @@ pub fn holds_table(path: &Path) -> bool {
         return holds_only_tables(path);
     }
     if is_parquet_file(path) {
-        return !ParquetFile::open(path).is_ok_and(|file| file.photo_column().is_some());
+        return !ParquetFile::open(path, &Expected::default())
+            .is_ok_and(|file| file.photo_column().is_some());
     }
     if !path.is_file() || is_photo(path.as_os_str().as_encoded_bytes()) {
         return false;

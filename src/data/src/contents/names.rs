@@ -23,6 +23,9 @@ const TABLES: [(&str, Confidence); 5] = [
 
 const PACKINGS: &str = "gz zip bz2 xz zst 7z";
 
+/// What stands between the words of a shard's name.
+pub(crate) const BREAKS: [char; 3] = ['-', '_', '.'];
+
 const NOTES: &str = "readme license licence citation changelog requirements notice copying";
 
 /// How surely an ending means a table that can be read; the surest sorts first.
@@ -81,7 +84,6 @@ pub(crate) struct Shard<'a> {
 impl<'a> Shard<'a> {
     /// Numbers without leading zeros may as well be years or folds.
     pub(crate) fn from_stem(stem: &'a str) -> Option<Self> {
-        const BREAKS: [char; 3] = ['-', '_', '.'];
         let parts = Vec::from_iter(stem.split(BREAKS));
         for (at, part) in parts.iter().enumerate() {
             let count = match parts[at + 1..] {
@@ -97,6 +99,20 @@ impl<'a> Shard<'a> {
         }
         None
     }
+}
+
+/// Whether DuckDB or Arrow has named a shard so: `data_0`, or by a UUID. Longer numbers may be years.
+pub(crate) fn is_generated(stem: &str) -> bool {
+    const UUID_DIGITS: usize = 32;
+    let id = stem.trim_start_matches("data_");
+    (id != stem && id.len() < 4 && id.parse::<usize>().is_ok())
+        || (id.len() >= UUID_DIGITS
+            && id.chars().all(|sign| sign == '-' || sign.is_ascii_hexdigit()))
+}
+
+/// The folders such as `year=2024` around a file, from the innermost: each column and its value, both escaped.
+pub(crate) fn partitions(file: &Path) -> impl Iterator<Item = (&str, &str)> {
+    file.iter().rev().skip(1).map_while(|folder| folder.to_str()?.split_once('='))
 }
 
 /// Says so if the names of these shards announce more of them.
@@ -244,7 +260,7 @@ pub(crate) fn ending(name: &[u8], endings: &[&'static str]) -> Option<&'static s
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Medium {
     Images,
-    /// The photos of Parquet files, which have no endings, beside the lists of their labels.
+    /// The photos of Parquet files, which are named as `row0000001`, beside the lists of their labels.
     EmbeddedImages,
     /// Without notes on the set, and without its list of labels.
     Texts,
@@ -260,7 +276,9 @@ impl Medium {
     pub(crate) fn takes(self, name: &[u8]) -> bool {
         match self {
             Self::Images => is_image(name),
-            Self::EmbeddedImages => ending(name, &["csv"]).is_none(),
+            Self::EmbeddedImages => name
+                .strip_prefix(b"row")
+                .is_some_and(|number| number.iter().all(u8::is_ascii_digit)),
             Self::Texts => {
                 may_be_text(name)
                     && !is_note(&String::from_utf8_lossy(name))

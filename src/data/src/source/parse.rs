@@ -11,6 +11,7 @@ use crate::{
     digits::VERSION,
     error::DataError,
     file_type::{GZIP, TAR, ZIP, has_ending, of_file},
+    formats::parquet::is_parquet_file,
 };
 
 impl Source {
@@ -141,7 +142,8 @@ pub(super) fn detect(path: &Path) -> Option<Source> {
     } else if holds_table(&path) {
         Some(Source::Csv { path, label: None })
     } else {
-        (path.is_dir() || is_archive(&path)).then_some(Source::Folder { path })
+        (path.is_dir() || is_archive(&path) || is_parquet_file(&path))
+            .then_some(Source::Folder { path })
     }
 }
 

@@ -8,14 +8,17 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
+
 use super::{listing::OnListed, walk::all_files};
 use crate::{
     compat::Behaviour,
-    contents::names::{Medium, ending, is_photo, missing_shards},
+    contents::names::{Medium, ending, is_photo, missing_shards, partitions},
     error::{DataError, start_of, unreadable},
     formats::{
         parquet::{ParquetFile, is_parquet_file, refusal},
         spreadsheet::Spreadsheet,
+        table::Expected,
         tree::{
             FileTree, OnFile,
             archive::{Archive, Index, Node},
@@ -25,7 +28,10 @@ use crate::{
     label::{splits::Split, targets::Task},
     limits::{MAX_FILE, MAX_IMAGES, exceeded, max_unpacked, memory},
     picture::ImageFlaw,
-    source::{hints::Hints, remark::Remark},
+    source::{
+        hints::Hints,
+        remark::{Remark, others},
+    },
     summary::{counted, listed_names},
     text::{path_from_bytes, shown_path, thousands},
 };
@@ -49,10 +55,7 @@ pub(crate) struct Shards {
     files: Vec<PathBuf>,
     /// The names of the other files.
     unused: Vec<String>,
-}
-
-fn open(file: &Path) -> Result<ParquetFile, DataError> {
-    ParquetFile::open(file).map_err(refusal(file))
+    expected: Expected,
 }
 
 fn has_parquet_ending(name: &[u8]) -> bool {
@@ -70,9 +73,15 @@ fn photo(bytes: Option<&[u8]>) -> Result<&[u8], ImageFlaw> {
 impl Shards {
     /// `None` unless the path is such a file, or a folder that has some and few other photos.
     pub(crate) fn find(path: &Path) -> Option<Self> {
-        let mut all = Self { root: path.to_owned(), files: Vec::new(), unused: Vec::new() };
+        let mut all = Self {
+            root: path.to_owned(),
+            files: Vec::new(),
+            unused: Vec::new(),
+            expected: Expected::default(),
+        };
         if !path.is_dir() {
-            if !is_parquet_file(path) || open(path).is_ok_and(|file| file.photo_column().is_none())
+            if !is_parquet_file(path)
+                || all.open(path).is_ok_and(|file| file.photo_column().is_none())
             {
                 return None;
             }
@@ -94,7 +103,7 @@ impl Shards {
             let whole = path.join(path_from_bytes(&file.name));
             // A damaged shard stays, so that reading it names the damage.
             match has_parquet_ending(&file.name)
-                .then(|| open(&whole).map(|file| file.photo_column()))
+                .then(|| all.open(&whole).map(|file| file.photo_column()))
             {
                 None | Some(Ok(None)) => all.unused.push(file.path().into_owned()),
                 Some(column) => {
@@ -104,6 +113,31 @@ impl Shards {
             }
         }
         has_photos.then_some(all)
+    }
+
+    pub(super) fn following(mut self, behaviour: Behaviour) -> Self {
+        self.expected.behaviour = behaviour;
+        self
+    }
+
+    /// The path of a file below the folder of the set; the name of a single file.
+    fn relative<'a>(&self, file: &'a Path) -> &'a Path {
+        let root = if self.root == file { file.parent() } else { Some(&*self.root) };
+        root.and_then(|root| file.strip_prefix(root).ok()).unwrap_or(file)
+    }
+
+    fn partition_depth(&self, file: &Path) -> usize {
+        if self.expected.behaviour.joins_partitions {
+            partitions(self.relative(file)).count()
+        } else {
+            0
+        }
+    }
+
+    fn open(&self, file: &Path) -> Result<ParquetFile, DataError> {
+        let expected =
+            Expected { partition_depth: self.partition_depth(file), ..self.expected.clone() };
+        ParquetFile::open(file, &expected).map_err(refusal(file))
     }
 
     pub(super) fn paths(&self) -> impl Iterator<Item = &Path> {
@@ -124,7 +158,7 @@ impl Shards {
     pub(super) fn visit(&self, each: &mut OnListed<'_>) -> bool {
         self.paths().all(|file| {
             let mut goes_on = true;
-            let visited = ParquetFile::open(file).and_then(|parquet| {
+            let visited = ParquetFile::open(file, &self.expected).and_then(|parquet| {
                 memory::require(parquet.rows() as u64 * ENTRY_BYTES)?;
                 let mut names = Vec::new();
                 parquet.each_row(&mut |_| true, &mut |row, cells| {
@@ -155,7 +189,7 @@ impl Shards {
         let mut first = 0;
         let mut goes_on = true;
         for file in self.paths() {
-            let parquet = open(file)?;
+            let parquet = self.open(file)?;
             let count = wanted.partition_point(|(position, _)| *position < first + parquet.rows());
             let (rows, indices): (Vec<usize>, Vec<usize>) =
                 wanted.drain(..count).map(|(position, at)| (position - first, at)).unzip();
@@ -185,6 +219,8 @@ impl Shards {
     }
 
     pub(super) fn into_tree(mut self, hints: &Hints) -> Result<FileTree, DataError> {
+        self.expected = Expected::for_list(hints);
+        let mut unread = None;
         // A cell of many labels must not lose its last ones.
         let max_cell =
             if hints.named_task() == Some(Task::Multilabel) { usize::MAX } else { MAX_CELL };
@@ -193,15 +229,18 @@ impl Shards {
         let mut count = 0;
         let has_train = self.paths().any(|file| self.split_of(file) == "train");
         for file in &self.files {
-            let parquet = open(file)?;
+            let parquet = self.open(file)?;
             let split = self.split_of(file);
             if has_train && split == NO_SPLIT {
                 self.unused.push(shown_path(file));
                 count += parquet.rows();
                 continue;
             }
-            let list = lists.entry(split).or_insert_with(|| List::new(file, &parquet));
-            let names = list.add(file, &parquet, count, max_cell).map_err(refusal(file))?;
+            let folder = file.ancestors().nth(self.partition_depth(file) + 1);
+            let list = lists.entry(split).or_insert_with(|| List::new(file, folder, &parquet));
+            parquet.check(&self.expected).map_err(refusal(file))?;
+            unread = unread.or_else(|| parquet.remark());
+            let names = list.add(folder, &parquet, count, max_cell).map_err(refusal(file))?;
             for name in names {
                 // These names are valid.
                 _ = index.add(format!("{split}/{name}").as_bytes(), Node::File(count));
@@ -209,8 +248,13 @@ impl Shards {
             }
         }
 
-        for (split, position) in lists.keys().zip(FIRST_LIST..) {
-            _ = index.add(format!("{split}/columns.csv").as_bytes(), Node::File(position));
+        for ((split, list), position) in lists.iter().zip(FIRST_LIST..) {
+            let mut name = "columns.csv".to_owned();
+            if hints.behaviour().prefers_image_column {
+                let path = self.relative(&list.first).as_os_str().as_encoded_bytes();
+                name = percent_encode(path, NON_ALPHANUMERIC).to_string();
+            }
+            _ = index.add(format!("{split}/{name}").as_bytes(), Node::File(position));
         }
         let lists = Vec::from_iter(lists.into_values().map(|list| list.table.finish()));
         let length = self
@@ -220,7 +264,7 @@ impl Shards {
         let remarks = missing_shards(self.paths())
             .map(Remark::Doubt)
             .into_iter()
-            .chain(self.remark().map(Remark::Other))
+            .chain(others(self.remark().into_iter().chain(unread)))
             .collect();
         let root = self.root.clone();
         let unpack = move |positions: &[usize], each: &mut OnFile<'_>| {
@@ -241,6 +285,7 @@ impl Shards {
 /// The other columns of the photos of one split.
 struct List {
     first: PathBuf,
+    folder: Option<PathBuf>,
     header: Vec<String>,
     table: Spreadsheet,
     rows: usize,
@@ -248,21 +293,28 @@ struct List {
 }
 
 impl List {
-    fn new(file: &Path, parquet: &ParquetFile) -> Self {
+    fn new(file: &Path, folder: Option<&Path>, parquet: &ParquetFile) -> Self {
         let mut table = Spreadsheet::new(b',');
         table.row(parquet.names());
-        Self { first: file.to_owned(), header: parquet.names().to_vec(), table, rows: 0, bytes: 0 }
+        Self {
+            first: file.to_owned(),
+            folder: folder.map(Path::to_owned),
+            header: parquet.names().to_vec(),
+            table,
+            rows: 0,
+            bytes: 0,
+        }
     }
 
-    /// Returns the names of the photos, which follow so many `others`.
+    /// Returns the names of the photos, which follow so many `others`. `folder` holds the file, or its partitions.
     fn add(
         &mut self,
-        file: &Path,
+        folder: Option<&Path>,
         parquet: &ParquetFile,
         others: usize,
         max_cell: usize,
     ) -> io::Result<Vec<String>> {
-        if parquet.names() != self.header || file.parent() != self.first.parent() {
+        if parquet.names() != self.header || folder != self.folder.as_deref() {
             return Err(io::Error::other(format!(
                 "it is of another data set than {}; name the folder of one of them",
                 shown_path(&self.first)

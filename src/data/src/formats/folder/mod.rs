@@ -17,6 +17,7 @@ use std::{
 
 use super::{
     parquet::{ParquetFile, is_parquet_file},
+    table::Expected,
     tree::{Address, FileTree},
 };
 use crate::{
@@ -225,7 +226,9 @@ impl ImageList {
     /// The number of images. A damaged Parquet file counts as one.
     pub fn count(&self) -> usize {
         let shards = self.shards.iter().flat_map(Shards::paths);
-        let rows = shards.map(|path| ParquetFile::open(path).map_or(1, |file| file.rows()));
+        let rows = shards.map(|path| {
+            ParquetFile::open(path, &Expected::default()).map_or(1, |file| file.rows())
+        });
         rows.fold(self.images.len(), usize::saturating_add)
     }
 

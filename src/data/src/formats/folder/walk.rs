@@ -272,7 +272,11 @@ impl<'a> Walk<'a> {
     }
 
     fn wants_list(&self, name: &[u8]) -> bool {
-        self.lists.as_ref().is_some_and(|lists| lists.len() < MAX_LISTS) && is_list(name)
+        self.lists.as_ref().is_some_and(|lists| lists.len() < MAX_LISTS) && self.is_list(name)
+    }
+
+    fn is_list(&self, name: &[u8]) -> bool {
+        self.tree.medium() == Medium::EmbeddedImages || is_list(name)
     }
 
     fn reads_format(&self, image: &[u8]) -> bool {
@@ -306,7 +310,7 @@ impl<'a> Walk<'a> {
             Fate::Hidden => {}
             Fate::Sample => self.left.count("outside of the classes"),
             Fate::List | Fate::Foreign => {
-                self.seen.has_list |= self.tree.medium() != Medium::Nothing && is_list(name);
+                self.seen.has_list |= self.tree.medium() != Medium::Nothing && self.is_list(name);
                 self.left.count_by_ending(name, self.tree.medium());
             }
             Fate::LeftOut(reason) => self.left.count(reason),

@@ -1,30 +1,54 @@
 //! Decides which columns become cells, which holds the photos, and which are not read.
 
-use std::{io, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    path::Path,
+    sync::Arc,
+};
 
 use serde_json::Value;
 
 use super::{
     cursor::{self, Cursor},
+    declared::{self, Place},
     footer::{Field, Footer, Group, Leaf},
     source::Pass,
     spelling::Kind,
+};
+use crate::{
+    contents::names::partitions,
+    formats::table::{ColumnType, Expected},
+    label::vocabulary::{label_rank, may_name_label},
+    text::percent_decoded,
 };
 
 /// Rows that are looked at where the schema does not tell what a column holds.
 const MAX_PEEKED_ROWS: usize = 1000;
 
+/// Stands for a null in the name of a partition.
+const NULL_FOLDER: &str = "__HIVE_DEFAULT_PARTITION__";
+
 #[derive(Debug, Default)]
 pub(super) struct Columns {
     pub(super) names: Vec<String>,
-    /// One for each name. Photos without paths have none.
-    pub(super) cells: Vec<Option<Leaf>>,
+    /// One for each name.
+    pub(super) cells: Vec<Cells>,
+    pub(super) types: Vec<(usize, ColumnType)>,
     pub(super) photos: Option<(usize, Leaf)>,
     pub(super) unread: Vec<String>,
 }
 
+#[derive(Debug)]
+pub(super) enum Cells {
+    Stored(Leaf),
+    /// All rows have this one, as in a partition, or as photos without paths.
+    Constant(String),
+}
+
 enum Role {
     Cells(Leaf),
+    Partition(String),
     Photos { bytes: Leaf, path: Option<Leaf> },
     Unread,
 }
@@ -37,38 +61,111 @@ enum Content {
     Other,
 }
 
-pub(super) fn choose(footer: &Footer, pass: Arc<Pass>) -> io::Result<Columns> {
-    let start = Start { pass, groups: &footer.groups };
-    let features = footer.hub["info"]["features"].as_object();
-    let mut described = std::collections::BTreeSet::new();
+pub(super) fn choose(
+    footer: &mut Footer,
+    pass: Arc<Pass>,
+    file: &Path,
+    expected: &Expected,
+) -> io::Result<Columns> {
+    let keeps_types = expected.behaviour.keeps_declared_types;
+    // pandas describes the columns in their first order, also those that have become folders.
+    let mut described = BTreeMap::new();
+    for (at, about) in footer.pandas["columns"].as_array().into_iter().flatten().enumerate() {
+        described.insert(about["field_name"].as_str().unwrap_or_default(), (at, about));
+    }
+    let about = |name: &str| described.get(name).map_or(&Value::Null, |(_, about)| about);
+    for (at, field) in footer.fields.iter_mut().enumerate() {
+        if keeps_types && let [leaf] = &mut field.leaves[..] {
+            declared::apply(leaf, Place::of_column(&footer.arrow, at), about(&field.name))?;
+            leaf.array_length = if expected.keeps_lists() { 0 } else { 2 };
+        }
+    }
+
+    let mut roles = roles(footer, &Start { pass, groups: &footer.groups }, expected)?;
+    for (depth, (key, value)) in partitions(file).enumerate() {
+        let name = percent_decoded(key).into_owned();
+        // A single partition may be named, if its column is asked for.
+        let is_wanted = depth < expected.partition_depth || expected.needs(&name);
+        if is_wanted
+            && expected.behaviour.joins_partitions
+            && roles.iter().all(|(other, _)| *other != name)
+        {
+            // Without a known place it comes first, where it does not pass for the label.
+            let place = |name: &str| described.get(name).map(|(at, _)| at);
+            let before = roles.iter().rposition(|(other, _)| place(other) < place(&name));
+            let value = percent_decoded(if value == NULL_FOLDER { "" } else { value });
+            roles.insert(before.map_or(0, |at| at + 1), (name, Role::Partition(value.into())));
+        }
+    }
+
+    let image = roles.iter().position(|(name, role)| {
+        expected.behaviour.prefers_image_column
+            && name.eq_ignore_ascii_case("image")
+            && matches!(role, Role::Photos { .. })
+    });
     let mut columns = Columns::default();
+    for (at, (name, role)) in roles.into_iter().enumerate() {
+        let column = columns.names.len();
+        let (cells, declared) = match role {
+            Role::Cells(leaf) => {
+                let declared = declared_type(&leaf, keeps_types);
+                (Cells::Stored(leaf), declared)
+            }
+            Role::Partition(value) => {
+                let is_category = declared::is_category(about(&name));
+                (Cells::Constant(value), is_category.then_some(ColumnType::Category))
+            }
+            Role::Photos { bytes, path }
+                if columns.photos.is_none() && image.is_none_or(|image| image == at) =>
+            {
+                columns.photos = Some((column, bytes));
+                (path.map_or(Cells::Constant(String::new()), Cells::Stored), None)
+            }
+            Role::Photos { .. } | Role::Unread => {
+                columns.unread.push(name);
+                continue;
+            }
+        };
+        columns.names.push(name);
+        columns.cells.push(cells);
+        columns.types.extend(declared.map(|declared| (column, declared)));
+    }
+
+    let nulls = expected.nulls(
+        &columns.names,
+        |at| matches!(&columns.cells[at], Cells::Stored(leaf) if leaf.is_list()),
+    );
+    for (cells, null) in columns.cells.iter_mut().zip(nulls) {
+        if let Cells::Stored(leaf) = cells {
+            leaf.null = null;
+        }
+    }
+    Ok(columns)
+}
+
+/// The stored columns by their names.
+fn roles(footer: &Footer, start: &Start, expected: &Expected) -> io::Result<Vec<(String, Role)>> {
+    let features = footer.hub["info"]["features"].as_object();
+    let index = footer.pandas["index_columns"].as_array().into_iter().flatten();
+    let index = BTreeSet::from_iter(index.filter_map(Value::as_str));
     // pandas stores its index last, where it would pass for the label. In CSV it comes first.
     let mut fields = Vec::from_iter(&footer.fields);
-    fields.sort_by_key(|field| !footer.index.contains(&field.name));
+    fields.sort_by_key(|field| !index.contains(&*field.name));
+
+    let mut described = BTreeSet::new();
+    let mut roles = Vec::new();
     for field in fields {
         // Columns of one name must not multiply a long list of classes.
         let feature = match features.and_then(|all| all.get(&field.name)) {
             Some(feature) if described.insert(&field.name) => feature,
             _ => &Value::Null,
         };
-        let cells = match role(field, feature, &start)? {
-            Role::Cells(leaf) => Some(leaf),
-            Role::Photos { bytes, path } if columns.photos.is_none() => {
-                columns.photos = Some((columns.names.len(), bytes));
-                path
-            }
-            Role::Photos { .. } | Role::Unread => {
-                columns.unread.push(field.name.clone());
-                continue;
-            }
-        };
-        columns.names.push(field.name.clone());
-        columns.cells.push(cells);
+        roles.push((field.name.clone(), role(field, feature, start, expected)?));
     }
-    Ok(columns)
+    Ok(roles)
 }
 
-fn role(field: &Field, feature: &Value, start: &Start) -> io::Result<Role> {
+fn role(field: &Field, feature: &Value, start: &Start, expected: &Expected) -> io::Result<Role> {
     // An index without a name is not among the columns that the user knows.
     if field.name.starts_with("__index_level_") {
         return Ok(Role::Unread);
@@ -94,7 +191,7 @@ fn role(field: &Field, feature: &Value, start: &Start) -> io::Result<Role> {
             matches!(
                 leaf.kind,
                 Kind::Text | Kind::Bytes | Kind::Signed | Kind::Unsigned | Kind::Null
-            )
+            ) || is_wanted_vector(&field.name, leaf, start, expected)?
         }
         _ => false,
     };
@@ -111,16 +208,50 @@ fn role(field: &Field, feature: &Value, start: &Start) -> io::Result<Role> {
             Content::Photo | Content::Other => return Ok(Role::Unread),
             Content::Text | Content::Nothing => {}
         }
-    } else if let Kind::Timestamp { unit, is_utc: false } = leaf.kind
-        && !start.has_times(&leaf)?
+    } else if let Kind::Timestamp { unit, zone: None } = leaf.kind
+        && !start.has(&leaf, |text| !text.is_empty() && !text.ends_with(" 00:00:00"))?
     {
         leaf.kind = Kind::Day { unit };
     } else if matches!(leaf.kind, Kind::Signed | Kind::Unsigned)
         && let Some(names) = class_names(feature)
     {
         leaf.kind = Kind::Class(names);
+        leaf.is_category = true;
     }
     Ok(Role::Cells(leaf))
+}
+
+/// Whether a list of other values than strings and integers may be what is learnt. An embedding stays unread.
+fn is_wanted_vector(
+    name: &str,
+    leaf: &Leaf,
+    start: &Start,
+    expected: &Expected,
+) -> io::Result<bool> {
+    if !expected.behaviour.keeps_declared_types || leaf.kind == Kind::Other {
+        return Ok(false);
+    }
+    Ok(if expected.needs(name) || expected.is_target(name) {
+        true
+    } else if expected.keeps_lists() {
+        may_name_label(name)
+            || (expected.targets.is_empty()
+                && !start.has(leaf, |text| text.contains(|sign| ('2'..='9').contains(&sign)))?)
+    } else {
+        label_rank(name).is_some() && !start.has(leaf, |text| text.starts_with('['))?
+    })
+}
+
+fn declared_type(leaf: &Leaf, keeps_types: bool) -> Option<ColumnType> {
+    if leaf.is_list() {
+        None
+    } else if keeps_types && leaf.is_category {
+        Some(ColumnType::Category)
+    } else if leaf.kind.is_number() {
+        Some(ColumnType::Number)
+    } else {
+        (keeps_types && leaf.kind == Kind::Text).then_some(ColumnType::Text)
+    }
 }
 
 fn member(field: &Field, name: &str) -> Option<Leaf> {
@@ -165,10 +296,8 @@ impl Start<'_> {
         Ok(false)
     }
 
-    fn has_times(&self, leaf: &Leaf) -> io::Result<bool> {
-        self.any(leaf, &mut |cursor| {
-            cursor.text().map(|text| !text.is_empty() && !text.ends_with(" 00:00:00"))
-        })
+    fn has(&self, leaf: &Leaf, test: fn(&str) -> bool) -> io::Result<bool> {
+        self.any(leaf, &mut |cursor| cursor.text().map(test))
     }
 
     /// Judges by several values, since the first photo may be broken.

@@ -13,6 +13,7 @@ use parquet::basic::Type;
 use parquet::column::reader::ColumnReaderImpl;
 use parquet::data_type::{self, AsBytes, DataType};
 use parquet::errors::ParquetError;
+use serde_json::Value;
 
 use super::{
     footer::{Group, Leaf},
@@ -66,7 +67,7 @@ struct Typed<T: DataType> {
     reader: ColumnReaderImpl<T>,
     items: Arc<AtomicUsize>,
     batch: usize,
-    kind: Kind,
+    leaf: Leaf,
     /// The definition level of a value that is not null.
     present: i16,
     definitions: Vec<i16>,
@@ -85,12 +86,11 @@ struct Typed<T: DataType> {
 
 impl<T: DataType<T: Spell>> Typed<T> {
     fn open(pages: Pages, batch: usize) -> Box<dyn Cursor> {
-        let kind = pages.leaf.kind.clone();
-        let is_class = matches!(&kind, Kind::Class(_));
+        let is_class = matches!(pages.leaf.kind, Kind::Class(_));
         Box::new(Self {
             items: Arc::clone(&pages.items),
             batch,
-            kind,
+            leaf: pages.leaf.clone(),
             present: pages.leaf.descriptor.max_def_level(),
             reader: ColumnReaderImpl::new(Arc::clone(&pages.leaf.descriptor), Box::new(pages)),
             definitions: Vec::new(),
@@ -155,20 +155,63 @@ impl<T: DataType<T: Spell>> Typed<T> {
 
     #[inline(never)]
     fn joined(&mut self, row: Range<usize>) -> io::Result<&str> {
+        if row.is_empty() {
+            return Ok(self.leaf.null);
+        }
         self.cell.clear();
         for (index, value) in self.values[row].iter().enumerate() {
             check_row(self.cell.len() + value.as_bytes().len())?;
             if index > 0 {
                 self.cell.push('|');
             }
-            value.spell(&self.kind, &mut self.cell);
+            value.spell(&self.leaf.kind, &mut self.cell);
         }
+        Ok(&self.cell)
+    }
+
+    #[inline(never)]
+    fn list(&mut self) -> io::Result<&str> {
+        let first = if self.unread_levels.is_empty() { 0 } else { self.unread_levels.start };
+        let row = self.advance()?;
+        let Leaf { kind, item_level, array_length, null, .. } = &self.leaf;
+        if row.len() < *array_length {
+            return self.joined(row);
+        }
+        // With an unknown item, the labels are unknown. An empty list ends one level short of its items.
+        let levels = &self.definitions[first..self.unread_levels.start];
+        if *array_length == 0 && levels.len() > row.len() && levels != [item_level - 1] {
+            return Ok(null);
+        }
+
+        self.cell.clear();
+        self.cell.push('[');
+        let mut item = String::new();
+        for (index, value) in self.values[row].iter().enumerate() {
+            check_row(self.cell.len() + value.as_bytes().len())?;
+            if index > 0 {
+                self.cell.push(',');
+            }
+            item.clear();
+            value.spell(kind, &mut item);
+            if !kind.is_number() && *kind != Kind::Boolean {
+                item = Value::from(item).to_string();
+            } else if item.is_empty() {
+                return Ok(null);
+            } else {
+                item.make_ascii_lowercase();
+            }
+            self.cell.push_str(&item);
+        }
+        self.cell.push(']');
         Ok(&self.cell)
     }
 }
 
 impl<T: DataType<T: Spell>> Cursor for Typed<T> {
     fn text(&mut self) -> io::Result<&str> {
+        if self.leaf.is_list() {
+            return self.list();
+        }
         let row = self.advance()?;
         let number = if row.len() == 1 { self.values[row.start].bits() } else { None };
         let Some(bits) = number else { return self.joined(row) };
@@ -179,7 +222,7 @@ impl<T: DataType<T: Spell>> Cursor for Typed<T> {
             *known = number;
             self.misses += 1;
             text.clear();
-            self.values[row.start].spell(&self.kind, text);
+            self.values[row.start].spell(&self.leaf.kind, text);
         }
         Ok(text)
     }

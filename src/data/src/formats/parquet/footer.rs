@@ -2,6 +2,8 @@
 
 use std::{io, sync::Arc};
 
+use base64::{Engine as _, prelude::BASE64_STANDARD};
+use jiff::tz::TimeZone;
 use parquet::{
     basic::Type,
     schema::types::{self, ColumnDescPtr, ColumnDescriptor},
@@ -50,8 +52,10 @@ pub(super) struct Footer {
     pub(super) groups: Vec<Group>,
     /// What Hugging Face's library has recorded, or null.
     pub(super) hub: Value,
-    /// The names of the columns of pandas' index.
-    pub(super) index: std::collections::BTreeSet<String>,
+    /// What pandas has recorded, or null.
+    pub(super) pandas: Value,
+    /// Arrow's schema, or nothing.
+    pub(super) arrow: Vec<u8>,
 }
 
 pub(super) fn read(source: &Source) -> io::Result<Footer> {
@@ -87,20 +91,19 @@ pub(super) fn read(source: &Source) -> io::Result<Footer> {
 
     ensure(total == footer.size(3)?)?;
     at_most(total, MAX_SET_SAMPLES, "rows", "use a part of them")?;
-    let pair = footer.children(5).find(|pair| pair.bytes(1) == b"huggingface");
-    let json = pair.unwrap_or_default().bytes(2);
-    at_most(json.len(), MAX_FEATURES, "bytes of Hugging Face metadata", "write it without them")?;
-    let pandas =
-        footer.children(5).find(|pair| pair.bytes(1) == b"pandas").unwrap_or_default().bytes(2);
-    let pandas: Value =
-        serde_json::from_slice(&pandas[..pandas.len().min(MAX_FEATURES)]).unwrap_or_default();
-    let index = pandas["index_columns"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(|name| Some(name.as_str()?.to_owned()))
-        .collect();
-    Ok(Footer { index, fields, groups, hub: serde_json::from_slice(json).unwrap_or_default() })
+    let [hub, pandas, arrow] = ["huggingface", "pandas", "ARROW:schema"].map(|key| {
+        footer.children(5).find(|pair| pair.bytes(1) == key.as_bytes()).unwrap_or_default().bytes(2)
+    });
+    at_most(hub.len(), MAX_FEATURES, "bytes of Hugging Face metadata", "write it without them")?;
+    let [hub, pandas] = [hub, &pandas[..pandas.len().min(MAX_FEATURES)]]
+        .map(|json| serde_json::from_slice(json).unwrap_or_default());
+    Ok(Footer {
+        fields,
+        groups,
+        hub,
+        pandas,
+        arrow: BASE64_STANDARD.decode(arrow).unwrap_or_default(),
+    })
 }
 
 fn chunk(chunk: Fields) -> io::Result<Chunk> {
@@ -150,6 +153,13 @@ pub(super) struct Leaf {
     pub(super) kind: Kind,
     /// The groups around it.
     pub(super) depth: usize,
+    /// The definition level of an item in a list, null or not.
+    pub(super) item_level: i16,
+    pub(super) is_category: bool,
+    /// From how many items on a list is spelt as a JSON array. Shorter ones are joined with `|`.
+    pub(super) array_length: usize,
+    /// The cell for a null.
+    pub(super) null: &'static str,
 }
 
 impl Leaf {
@@ -170,6 +180,7 @@ struct Levels {
     depth: usize,
     definition: i16,
     repetition: i16,
+    item: i16,
 }
 
 fn read_schema(elements: &mut dyn Iterator<Item = Fields>) -> io::Result<Vec<Field>> {
@@ -198,7 +209,10 @@ fn descend(
 ) -> io::Result<()> {
     let repetition = element.size(3)?;
     levels.definition += i16::from(repetition != REQUIRED);
-    levels.repetition += i16::from(repetition == REPEATED);
+    if repetition == REPEATED {
+        levels.repetition += 1;
+        levels.item = levels.definition;
+    }
     let children = element.size(5).unwrap_or(0);
     if children == 0 && element.has(1) {
         let index = first + leaves.len();
@@ -225,7 +239,17 @@ fn leaf(element: &Fields, levels: Levels, index: usize) -> io::Result<Leaf> {
     let stored = Arc::new(stored.map_err(|_| damaged())?);
     let descriptor = ColumnDescriptor::new(stored, levels.definition, levels.repetition, "".into());
     let kind = kind(element, physical, width);
-    Ok(Leaf { index, descriptor: Arc::new(descriptor), width, kind, depth: levels.depth })
+    Ok(Leaf {
+        index,
+        descriptor: Arc::new(descriptor),
+        width,
+        kind,
+        depth: levels.depth,
+        item_level: levels.item,
+        is_category: element.child(10).has(4) || element.number(6) == Some(4),
+        array_length: usize::MAX,
+        null: "",
+    })
 }
 
 /// By the logical type, or else by the converted type of older writers.
@@ -242,7 +266,7 @@ fn kind(element: &Fields, physical: Type, width: usize) -> Kind {
     match physical {
         Type::BOOLEAN => Kind::Boolean,
         Type::FLOAT | Type::DOUBLE => Kind::Float,
-        Type::INT96 => Kind::Timestamp { unit: 1, is_utc: false },
+        Type::INT96 => Kind::Timestamp { unit: 1, zone: None },
         Type::INT32 | Type::INT64 => integer_kind(&logical, converted),
         // Strings, enumerations and JSON.
         _ if [1, 4, 12].iter().any(|&id| logical.has(id)) => Kind::Text,
@@ -267,18 +291,18 @@ fn time_unit(logical: &Fields, id: usize) -> i64 {
 }
 
 fn integer_kind(logical: &Fields, converted: Option<i64>) -> Kind {
-    let is_utc = logical.child(8).number(1) == Some(1);
+    let zone = (logical.child(8).number(1) == Some(1)).then_some(TimeZone::UTC);
     match converted {
         _ if logical.has(6) => Kind::Date,
         _ if logical.has(7) => Kind::Time { unit: time_unit(logical, 7) },
-        _ if logical.has(8) => Kind::Timestamp { unit: time_unit(logical, 8), is_utc },
+        _ if logical.has(8) => Kind::Timestamp { unit: time_unit(logical, 8), zone },
         _ if logical.child(10).number(2) == Some(0) => Kind::Unsigned,
         _ if logical.has(11) => Kind::Null,
         Some(6) => Kind::Date,
         Some(7) => Kind::Time { unit: MILLIS },
         Some(8) => Kind::Time { unit: MICROS },
-        Some(9) => Kind::Timestamp { unit: MILLIS, is_utc },
-        Some(10) => Kind::Timestamp { unit: MICROS, is_utc },
+        Some(9) => Kind::Timestamp { unit: MILLIS, zone },
+        Some(10) => Kind::Timestamp { unit: MICROS, zone },
         Some(11..=14) => Kind::Unsigned,
         _ => Kind::Signed,
     }

@@ -5,6 +5,7 @@
 
 mod columns;
 mod cursor;
+mod declared;
 mod footer;
 mod pages;
 mod source;
@@ -16,12 +17,18 @@ mod thrift;
 use std::{fs::File, io, path::Path, sync::Arc};
 
 use self::{
-    columns::Columns,
-    footer::{ENCRYPTED_MAGIC, Group, Leaf, MAGIC},
-    source::{Pass, Source, at_most, ensure},
-    spelling::Kind,
+    columns::{Cells, Columns},
+    footer::{ENCRYPTED_MAGIC, Group, MAGIC},
+    source::{Pass, Source, at_most, ensure, invalid},
 };
-use crate::{error::DataError, file_type, limits};
+use crate::{
+    error::DataError,
+    file_type,
+    formats::table::{ColumnType, Expected},
+    limits,
+    summary::{counted, listed_names},
+    text::shown,
+};
 
 /// Values that are decoded at a time, over all columns, and of one column.
 const BATCH_CELLS: usize = 1 << 16;
@@ -64,20 +71,20 @@ pub(crate) struct ParquetFile {
 
 impl ParquetFile {
     /// Reads the footer, and the first values of binary and timestamp columns.
-    pub(crate) fn open(path: &Path) -> io::Result<Self> {
+    pub(crate) fn open(path: &Path, expected: &Expected) -> io::Result<Self> {
         let file = File::open(path)?;
         let length = file.metadata()?.len();
-        Self::new(Source::File(file.into(), length))
+        Self::new(Source::File(file.into(), length), path, expected)
     }
 
-    pub(crate) fn from_bytes(bytes: Vec<u8>) -> io::Result<Self> {
-        Self::new(Source::Memory(bytes.into()))
+    pub(crate) fn from_bytes(path: &Path, bytes: Vec<u8>, expected: &Expected) -> io::Result<Self> {
+        Self::new(Source::Memory(bytes.into()), path, expected)
     }
 
-    fn new(source: Source) -> io::Result<Self> {
+    fn new(source: Source, path: &Path, expected: &Expected) -> io::Result<Self> {
         let source = Arc::new(source);
-        let footer = footer::read(&source)?;
-        let columns = columns::choose(&footer, Pass::new(&source))?;
+        let mut footer = footer::read(&source)?;
+        let columns = columns::choose(&mut footer, Pass::new(&source), path, expected)?;
         let rows = footer.groups.iter().map(|group| group.rows).sum();
         let file = Self { source, groups: footer.groups, rows, columns };
         let cells = rows.saturating_mul(file.names().len());
@@ -94,23 +101,36 @@ impl ParquetFile {
         &self.columns.names
     }
 
-    /// Whether each cell is a number or empty.
-    pub(crate) fn is_numeric(&self, column: usize) -> bool {
-        self.leaf(column).is_some_and(|leaf| {
-            !leaf.is_list()
-                && matches!(
-                    leaf.kind,
-                    Kind::Signed | Kind::Unsigned | Kind::Float | Kind::Decimal(_)
-                )
+    /// The columns whose type is declared.
+    pub(crate) fn types(&self) -> impl Iterator<Item = (usize, ColumnType)> {
+        self.columns.types.iter().copied()
+    }
+
+    /// Names the columns that have no form as text.
+    pub(crate) fn remark(&self) -> Option<String> {
+        let names = &self.columns.unread;
+        (!names.is_empty()).then(|| {
+            format!(
+                "{} of an index, or of nested or binary values, left out: {}",
+                counted(names.len(), "column"),
+                listed_names(names)
+            )
         })
     }
 
-    /// The columns that have no form as text.
-    pub(crate) fn unread_columns(&self) -> &[String] {
-        &self.columns.unread
+    /// Fails if a column is needed that has no form as text.
+    pub(crate) fn check(&self, expected: &Expected) -> io::Result<()> {
+        match expected.missed(self.names(), &self.columns.unread) {
+            Some(name) if expected.behaviour.keeps_declared_types => Err(invalid(&format!(
+                "`{}` holds vectors, or nested or binary values; write one value in each cell, or a flat list \
+                 for --task multilabel; or learn another column (--target COLUMN)",
+                shown(name)
+            ))),
+            _ => Ok(()),
+        }
     }
 
-    /// The first column of embedded photos. Its cells are their paths, or empty.
+    /// The column of embedded photos: `image`, or else the first. Its cells are their paths, or empty.
     pub(crate) fn photo_column(&self) -> Option<usize> {
         self.columns.photos.as_ref().map(|(column, _)| *column)
     }
@@ -131,7 +151,10 @@ impl ParquetFile {
                 .columns
                 .cells
                 .iter()
-                .map(|leaf| Some(cursor::open(&pass, group, leaf.as_ref()?, batch)))
+                .map(|cells| match cells {
+                    Cells::Stored(leaf) => Ok(cursor::open(&pass, group, leaf, batch)),
+                    Cells::Constant(cell) => Err(cell.as_str()),
+                })
                 .collect();
             for row in rows.by_ref().take(group.rows) {
                 if !is_wanted(row) {
@@ -141,7 +164,10 @@ impl ParquetFile {
                 let mut cells: Vec<&str> = spare;
                 let mut bytes = 0;
                 for cursor in &mut cursors {
-                    let cell = cursor.as_mut().map_or(Ok(""), |cursor| cursor.text())?;
+                    let cell = match cursor {
+                        Ok(cursor) => cursor.text()?,
+                        Err(constant) => constant,
+                    };
                     bytes += cell.len();
                     cursor::check_row(bytes)?;
                     cells.push(cell);
@@ -189,10 +215,6 @@ impl ParquetFile {
             }
         }
         ensure(wanted.next().is_none())
-    }
-
-    fn leaf(&self, column: usize) -> Option<&Leaf> {
-        self.columns.cells.get(column)?.as_ref()
     }
 
     fn check_expansion(&self, count: usize, ratio: u64, noun: &str) -> io::Result<()> {

@@ -10,6 +10,7 @@ use std::{
     },
 };
 
+use brotli_decompressor::{BrotliResult, brotli_decode};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
@@ -17,6 +18,9 @@ use crate::{
     limits::{self, memory},
     text::thousands,
 };
+
+/// Begins a variant of Brotli that may ask for a gigabyte, and that Parquet does not use.
+const LARGE_WINDOW: u8 = 0x11;
 
 pub(super) fn invalid(text: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, text)
@@ -109,6 +113,9 @@ pub(super) enum Codec {
     Gzip,
     Zstd,
     Lz4,
+    /// The older LZ4, with or without Hadoop's frames.
+    FramedLz4,
+    Brotli,
 }
 
 impl Codec {
@@ -117,11 +124,11 @@ impl Codec {
             0 => return Ok(Self::Stored),
             1 => return Ok(Self::Snappy),
             2 => return Ok(Self::Gzip),
+            4 => return Ok(Self::Brotli),
+            5 => return Ok(Self::FramedLz4),
             6 => return Ok(Self::Zstd),
             7 => return Ok(Self::Lz4),
             3 => "LZO",
-            4 => "Brotli",
-            5 => "Hadoop's LZ4",
             _ => "an unknown method",
         };
         Err(invalid(&format!("it is compressed with {name}; write it again with Snappy or zstd")))
@@ -136,7 +143,13 @@ impl Codec {
             Self::Zstd => {
                 |from, to| ruzstd::decoding::FrameDecoder::new().decode_all(from, to).ok()
             }
-            Self::Lz4 => |from, to| lz4_flex::block::decompress_into(from, to).ok(),
+            Self::Lz4 => lz4,
+            Self::FramedLz4 => |from, to| framed_lz4(from, to).or_else(|| lz4(from, to)),
+            Self::Brotli => |from, to| {
+                ensure(from.first() != Some(&LARGE_WINDOW)).ok()?;
+                let done = brotli_decode(from, to);
+                matches!(done.result, BrotliResult::ResultSuccess).then_some(done.decoded_size)
+            },
             Self::Gzip => |from, to| {
                 let mut decoder = flate2::bufread::MultiGzDecoder::new(from);
                 decoder.read_exact(to).ok()?;
@@ -151,4 +164,18 @@ impl Codec {
         ensure(rest.is_empty() || unpack(&page[stored..], rest) == Some(rest.len()))?;
         Ok(bytes.into())
     }
+}
+
+fn lz4(from: &[u8], to: &mut [u8]) -> Option<usize> {
+    lz4_flex::block::decompress_into(from, to).ok()
+}
+
+/// Each block follows its unpacked and its packed length.
+fn framed_lz4(mut from: &[u8], to: &mut [u8]) -> Option<usize> {
+    let mut filled = 0;
+    while !from.is_empty() {
+        let length = u32::from_be_bytes(*from.split_off(..8)?.last_chunk()?);
+        filled += lz4(from.split_off(..length as usize)?, &mut to[filled..])?;
+    }
+    (filled == to.len()).then_some(filled)
 }

@@ -3,10 +3,11 @@
 use std::{fmt::Write, sync::Arc};
 
 use half::f16;
+use jiff::{Timestamp, tz::TimeZone};
 use parquet::data_type::{AsBytes, ByteArray, FixedLenByteArray, Int96};
 
 /// In nanoseconds.
-const SECOND: i64 = 1_000_000_000;
+pub(super) const SECOND: i64 = 1_000_000_000;
 const DAY: i128 = 86_400 * SECOND as i128;
 
 /// The Julian day of 1970-01-01.
@@ -28,8 +29,14 @@ pub(super) enum Kind {
     },
     Timestamp {
         unit: i64,
-        is_utc: bool,
+        /// Without one, the values are local times already.
+        zone: Option<TimeZone>,
     },
+    Duration {
+        unit: i64,
+    },
+    /// Periods of so many months each, counted from 1970.
+    Months(i64),
     /// Timestamps that stand for dates, so that midnight is not spelt.
     Day {
         unit: i64,
@@ -40,6 +47,12 @@ pub(super) enum Kind {
     /// Without an annotation: text, photos or anything else.
     Bytes,
     Other,
+}
+
+impl Kind {
+    pub(super) fn is_number(&self) -> bool {
+        matches!(self, Self::Signed | Self::Unsigned | Self::Float | Self::Decimal(_))
+    }
 }
 
 pub(super) trait Spell: AsBytes {
@@ -81,6 +94,8 @@ impl Spell for i64 {
             Kind::Timestamp { unit, .. } | Kind::Day { unit } => {
                 timestamp(wide * i128::from(*unit), kind, out);
             }
+            Kind::Duration { unit } => duration(wide * i128::from(*unit), out),
+            Kind::Months(length) => period(self.saturating_mul(*length), *length, out),
             Kind::Class(_) if *self < 0 => {}
             Kind::Class(names) if *self < names.len() as Self => {
                 out.push_str(&names[*self as usize])
@@ -191,7 +206,31 @@ fn decimal(value: i128, scale: usize, out: &mut String) {
     }
 }
 
-fn timestamp(nanoseconds: i128, kind: &Kind, out: &mut String) {
+fn duration(nanoseconds: i128, out: &mut String) {
+    let sign = if nanoseconds < 0 { "+" } else { "" };
+    let _ = write!(out, "{} days {sign}", nanoseconds.div_euclid(DAY));
+    time(nanoseconds.rem_euclid(DAY) as i64, out);
+}
+
+fn period(months: i64, length: i64, out: &mut String) {
+    padded("", 1970 + months.div_euclid(12), 4, out);
+    let number = months.rem_euclid(12) / length + 1;
+    match length {
+        1 => padded("-", number, 2, out),
+        3 => padded("Q", number, 1, out),
+        _ => {}
+    }
+}
+
+fn timestamp(mut nanoseconds: i128, kind: &Kind, out: &mut String) {
+    let mut offset = None;
+    if let Kind::Timestamp { zone: Some(zone), .. } = kind {
+        let moment = Timestamp::from_second(nanoseconds.div_euclid(SECOND.into()) as i64);
+        let shift = moment.map_or(0, |moment| i64::from(zone.to_offset(moment).seconds()) * SECOND);
+        nanoseconds += i128::from(shift);
+        offset = Some(shift);
+    }
+
     let days = nanoseconds.div_euclid(DAY);
     let rest = (nanoseconds - days * DAY) as i64;
     date(days as i64, out);
@@ -199,8 +238,12 @@ fn timestamp(nanoseconds: i128, kind: &Kind, out: &mut String) {
         out.push(' ');
         time(rest, out);
     }
-    if matches!(kind, Kind::Timestamp { is_utc: true, .. }) {
-        out.push_str("+00:00");
+    if let Some(offset) = offset {
+        out.push(if offset < 0 { '-' } else { '+' });
+        time(offset.abs(), out);
+        if out.ends_with(":00") {
+            out.truncate(out.len() - ":00".len());
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::*;
-use crate::fixtures::corrupted;
+use crate::{Rules, fixtures::corrupted, label::targets::Task};
 
 const TRAIN: &str = "photos/data/train-00000-of-00002";
 
@@ -16,7 +16,23 @@ fn bytes(name: &str) -> Vec<u8> {
 }
 
 fn open(name: &str) -> ParquetFile {
-    ParquetFile::open(&path(&format!("{name}.parquet"))).unwrap()
+    open_for(name, &Expected::default())
+}
+
+fn open_for(name: &str, expected: &Expected) -> ParquetFile {
+    ParquetFile::open(&path(&format!("{name}.parquet")), expected).unwrap()
+}
+
+fn from_bytes(bytes: Vec<u8>) -> io::Result<ParquetFile> {
+    ParquetFile::from_bytes("".as_ref(), bytes, &multilabel())
+}
+
+fn multilabel() -> Expected {
+    Expected { task: Task::Multilabel, ..Expected::default() }
+}
+
+fn released() -> Expected {
+    Expected { behaviour: *Rules::V07.behaviour(), ..Expected::default() }
 }
 
 fn lines(file: &ParquetFile) -> io::Result<Vec<String>> {
@@ -41,32 +57,86 @@ fn photos(file: &ParquetFile, rows: &[usize]) -> io::Result<Vec<Option<Vec<u8>>>
 #[track_caller]
 fn assert_refused(bytes: Vec<u8>, reason: &str) {
     let read = |file: ParquetFile| file.each_row(&mut |_| true, &mut |_, _| true);
-    let error = ParquetFile::from_bytes(bytes).and_then(read).unwrap_err().to_string();
+    let error = from_bytes(bytes).and_then(read).unwrap_err().to_string();
     assert!(error.contains(reason), "{error}");
 }
 
 #[test]
 fn cells_are_those_that_pandas_writes() {
-    for (name, table) in
-        [("plants", "plants"), ("types", "types"), ("encodings", "types"), ("codecs", "types")]
-    {
+    for (name, table) in [
+        ("plants", "plants"),
+        ("types", "types"),
+        ("encodings", "types"),
+        ("codecs", "types"),
+        ("times", "times"),
+        ("times_polars", "times"),
+        ("times_fastparquet", "times"),
+        ("periods", "periods"),
+    ] {
         let text = std::fs::read_to_string(path(&format!("{table}.csv"))).unwrap();
         assert_eq!(lines(&open(name)).unwrap(), text.lines().collect::<Vec<_>>(), "{name}");
     }
 }
 
 #[test]
-fn flat_lists_are_joined_and_other_nested_columns_are_named() {
-    let file = open("nested");
+fn version_0_7_joins_flat_lists_and_names_other_nested_columns() {
+    let file = open_for("nested", &released());
     let expected = ["tags,classes,make,photo", "a|b,dog|cat,BMW,", ",,P1,", "c,cat,,"];
     assert_eq!(lines(&file).unwrap(), expected);
     assert_eq!(
-        file.unread_columns(),
+        file.columns.unread,
         ["audio", "second", "point", "map", "grid", "vector", "raw", "__index_level_0__"]
     );
-    assert!(open("plants").is_numeric(0) && !file.is_numeric(1));
+    assert_eq!(file.types().count(), 0);
+    assert!(open_for("plants", &released()).types().eq((0..3).map(|at| (at, ColumnType::Number))));
     assert_eq!(file.photo_column(), Some(3));
     assert_eq!(photos(&file, &[0]).unwrap(), [None]);
+}
+
+#[test]
+fn version_0_7_reads_times_in_utc() {
+    let lines = lines(&open_for("times", &released())).unwrap();
+    assert!(
+        lines[1].starts_with("2024-03-10 09:59:59+00:00,2024-03-10 09:59:59+00:00,"),
+        "{lines:?}"
+    );
+}
+
+#[test]
+fn lists_are_json_arrays_and_a_null_is_no_empty_list() {
+    let labels = [
+        "tags,numbers,hot,bits,label",
+        r#"["AC|DC","a \"b\", c"],[3,12],[1.0,0.0],[true,false],a;b"#,
+        "[],[],null,[],",
+        "null,null,null,null,null",
+        r#"["x"],null,[0.0,1.0],[false],a"#,
+    ];
+    assert_eq!(lines(&open_for("lists", &multilabel())).unwrap(), labels);
+    let classes =
+        ["tags,numbers,label", r#"["AC|DC","a \"b\", c"],[3,12],a;b"#, ",,", ",,", "x,7,a"];
+    assert_eq!(lines(&open("lists")).unwrap(), classes);
+    assert_eq!(lines(&open("nested")).unwrap()[1], r#"["a","b"],["dog","cat"],BMW,"#);
+}
+
+#[test]
+fn categories_are_those_that_the_writer_declares() {
+    use ColumnType::{Category, Number, Text};
+    for name in ["categories", "categories_arrow", "categories_fastparquet"] {
+        let types = Vec::from_iter(open(name).types().map(|(_, declared)| declared));
+        assert_eq!(types, [Category, Category, Text, Number], "{name}");
+    }
+}
+
+#[test]
+fn brotli_and_both_older_forms_of_lz4_are_unpacked() {
+    assert_eq!(lines(&open("brotli")).unwrap(), ["a", "1"]);
+    // Three literals.
+    let block = b"\x30abc".to_vec();
+    let frame = [&3_u32.to_be_bytes()[..], &(block.len() as u32).to_be_bytes(), &block].concat();
+    let unpack = |page: Vec<u8>, size| source::Codec::FramedLz4.unpack(page.into(), 0, size);
+    assert_eq!(unpack(block, 3).unwrap(), &b"abc"[..]);
+    assert_eq!(unpack(frame.repeat(2), 6).unwrap(), &b"abcabc"[..]);
+    assert!(unpack(frame.repeat(2), 5).is_err());
 }
 
 #[test]
@@ -107,7 +177,7 @@ fn a_refusal_gives_its_reason() {
         |footer: &[u8]| [MAGIC, footer, &(footer.len() as u32).to_le_bytes(), MAGIC].concat();
     assert_refused(bytes("plants")[..900].to_vec(), "cut short");
     assert_refused(b"PARE\0\0\0\0PARE".to_vec(), "encrypted");
-    assert_refused(bytes("brotli"), "Brotli");
+    assert_refused(bytes("unknown_zone"), "`Mars/Olympus` is unknown");
     assert_refused(bytes("long_row"), "bytes in one row");
     assert_refused(bytes("long_list"), "unpacks to more");
     assert_refused(bytes("long_prefixes"), "unpacks to more");
@@ -121,8 +191,19 @@ fn a_refusal_gives_its_reason() {
 
 #[test]
 fn a_corrupted_file_is_refused_or_gives_all_its_rows() {
-    for name in ["plants", "types", "encodings", "codecs", "nested", TRAIN] {
-        for file in corrupted(&bytes(name)).take(300).flat_map(ParquetFile::from_bytes) {
+    for name in [
+        "plants",
+        "types",
+        "encodings",
+        "codecs",
+        "nested",
+        "times",
+        "times_fastparquet",
+        "periods",
+        "lists",
+        TRAIN,
+    ] {
+        for file in corrupted(&bytes(name)).take(300).flat_map(from_bytes) {
             assert!(lines(&file).ok().is_none_or(|lines| lines.len() == file.rows() + 1));
             let _ = photos(&file, &Vec::from_iter(0..file.rows()));
         }

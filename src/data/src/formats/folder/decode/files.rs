@@ -97,10 +97,15 @@ impl Files {
         let unique = UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos().to_le_bytes();
         let state = |path: &Path| file_state(path).unwrap_or_else(|| unique.to_vec());
         let shards = addresses.first().and_then(Address::position).and_then(|_| Shards::find(root));
+        let shards = shards.map(|shards| shards.following(*behaviour));
         let of_archive = shards.as_ref().map_or_else(
             || state(root),
             |shards| {
-                key_of(&[&Vec::from_iter(shards.paths().flat_map(state))]).to_le_bytes().to_vec()
+                // The same files may give the photos of another column.
+                let column = behaviour.prefers_image_column.then_some(1);
+                key_of(&[&Vec::from_iter(shards.paths().flat_map(state).chain(column))])
+                    .to_le_bytes()
+                    .to_vec()
             },
         );
         let states = map_on(threads, addresses.len(), |row| match &addresses[row] {

@@ -30,7 +30,7 @@ use crate::{
     limits::memory,
     source::{choices::LabelSource, hints::Hints, remark::others},
     summary::listed,
-    text::{folded, position, shown},
+    text::{folded, percent_decoded, position, shown},
 };
 use assembly::{Labels, add_tests, assemble};
 use column::Quantity;
@@ -137,7 +137,13 @@ fn labelled(
     }
     memory::require(survey.images.len() as u64 * LABELLED_BYTES)
         .map_err(unreadable(tree.path()))?;
-    let (paths, list_paths) = Path::below_common(&survey.images, &survey.lists);
+    let (paths, mut list_paths) = Path::below_common(&survey.images, &survey.lists);
+    if tree.medium() == Medium::EmbeddedImages {
+        // The name of such a list is the escaped path of its Parquet file, which messages should show.
+        for list in &mut list_paths {
+            list.text = percent_decoded(list.file()).into();
+        }
+    }
     let classes = by_folders.as_ref().map_or(&[][..], |set| &set.classes);
     let lists = match Lists::read(tree, &survey.lists, &list_paths, &paths, classes, hints) {
         Err(_) if are_classes && by_folders.is_ok() => return by_folders,

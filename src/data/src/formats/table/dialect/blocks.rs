@@ -1,7 +1,6 @@
 //! A CSV text of any length, a block of rows at a time. Its start decides the dialect.
 
 use std::{
-    collections::BTreeSet,
     io::{self, BufRead, Read as _},
     path::Path,
 };
@@ -9,7 +8,7 @@ use std::{
 use super::{
     encoding::{PartDecoder, guess_remark},
     header::{Layout, Part},
-    parsed::{Expected, Parsed, refused_at, too_many_columns},
+    parsed::{ColumnTypes, Expected, Parsed, refused_at, too_many_columns},
     records::{NO_SEPARATOR, Quotes, Records, Syntax},
     separator,
 };
@@ -158,7 +157,7 @@ impl<'a> Blocks<'a> {
             header: self.header.clone(),
             separator: (self.syntax.separator != NO_SEPARATOR).then_some(self.syntax.separator),
             label: None,
-            numeric: BTreeSet::new(),
+            types: ColumnTypes::new(),
             remarks: encoding.into_iter().chain(self.quotes.remarks()).collect(),
         }))
     }

@@ -18,7 +18,8 @@ use crate::{
 };
 use header::Layout;
 use parsed::{
-    Expected, MAX_ROWS, Parsed, REPORTED_ROWS, SPLIT, WHOLE, check_counts, too_many_columns,
+    ColumnTypes, Expected, MAX_ROWS, Parsed, REPORTED_ROWS, SPLIT, WHOLE, check_counts,
+    too_many_columns,
 };
 use records::least_rows;
 pub(super) use records::{MAX_CELLS, Records};
@@ -96,7 +97,7 @@ pub(super) fn arrange(
         samples: layout.samples,
         separator: (separator != NO_SEPARATOR).then_some(separator),
         label: None,
-        numeric: BTreeSet::new(),
+        types: ColumnTypes::new(),
         remarks,
     }
 }

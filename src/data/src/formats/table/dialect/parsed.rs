@@ -1,6 +1,6 @@
 //! What every reader of tables is given and gives back, and the bounds that they share.
 
-use std::{collections::BTreeSet, path::Path};
+use std::{collections::BTreeMap, path::Path};
 
 use super::{
     account::Selection,
@@ -10,7 +10,11 @@ use crate::{
     column::Column,
     compat::Behaviour,
     error::DataError,
-    label::{columns::OneHot, targets::Task, vocabulary::loose_name},
+    label::{
+        columns::OneHot,
+        targets::Task,
+        vocabulary::{label_rank, loose_name, may_name_label},
+    },
     limits::{MAX_PIXELS, MAX_SET_SAMPLES},
     source::{
         declarations::Declarations,
@@ -44,6 +48,10 @@ pub(crate) struct Expected {
     pub(crate) texts: Vec<String>,
     /// The label column in a model's training.
     pub(crate) label: Option<String>,
+    /// The columns that the user or a model names as what is learnt.
+    pub(crate) targets: Vec<String>,
+    /// How many folders around the file, such as `year=2024`, belong to its table.
+    pub(crate) partition_depth: usize,
     /// Whether a model knows its columns only by their numbers.
     pub(crate) are_numbered: bool,
     /// Whether its rows are to be answered.
@@ -78,6 +86,8 @@ impl Expected {
             text_names: [&Column::text_names(inputs), named].concat(),
             texts: categories.chain(classes).cloned().collect(),
             label: hints.label.clone(),
+            targets: label.map_or_else(|| targets(hints), |name| vec![name.to_owned()]),
+            partition_depth: 0,
             are_numbered: !inputs.is_empty()
                 && inputs.iter().all(|input| input.name.parse::<usize>().is_ok()),
             is_question: false,
@@ -92,11 +102,18 @@ impl Expected {
 
     /// For a list of files and their labels. All versions have parsed its text alike.
     pub(crate) fn for_list(hints: &Hints) -> Self {
-        let keeps_declared_types = hints.behaviour().keeps_declared_types;
+        let Behaviour { keeps_declared_types, joins_partitions, prefers_image_column, .. } =
+            *hints.behaviour();
         Self {
             is_list: true,
             task: hints.named_task().unwrap_or_default(),
-            behaviour: Behaviour { keeps_declared_types, ..Behaviour::default() },
+            targets: targets(hints),
+            behaviour: Behaviour {
+                keeps_declared_types,
+                joins_partitions,
+                prefers_image_column,
+                ..Behaviour::default()
+            },
             declared: hints.declared.clone(),
             ..Self::default()
         }
@@ -108,19 +125,81 @@ impl Expected {
     }
 
     pub(crate) fn needs(&self, column: &str) -> bool {
-        let column = loose_name(column);
-        self.names.iter().chain(&self.label).any(|name| loose_name(name) == column)
+        has_name(&self.names, column) || has_name(self.label.as_slice(), column)
+    }
+
+    pub(crate) fn is_target(&self, column: &str) -> bool {
+        has_name(&self.targets, column)
+    }
+
+    /// Whether every list is spelt as a JSON array. Otherwise a single item stands alone, and may be a class.
+    pub(crate) fn keeps_lists(&self) -> bool {
+        self.behaviour.keeps_declared_types && self.task == Task::Multilabel
+    }
+
+    /// The cell for a null in each column. Among labels, an empty one would mean that none applies.
+    pub(crate) fn nulls(
+        &self,
+        header: &[String],
+        is_list: impl Fn(usize) -> bool,
+    ) -> Vec<&'static str> {
+        let is_named = header.iter().any(|name| self.is_target(name));
+        let has_label = header.iter().any(|name| label_rank(name) == Some(0));
+        let last = header.iter().rposition(|name| !has_label && !has_name(&self.ignored, name));
+        let mut nulls = Vec::new();
+        for (column, name) in header.iter().enumerate() {
+            let may_be_guessed = self.is_list || label_rank(name).is_some() || last == Some(column);
+            let may_be_labels =
+                is_list(column) || if is_named { self.is_target(name) } else { may_be_guessed };
+            let is_spelt = may_be_labels && self.keeps_lists() && !self.is_question;
+            nulls.push(if is_spelt { "null" } else { "" });
+        }
+        nulls
+    }
+
+    /// The one of the `unread` columns that is asked for, or in whose place another would be learnt.
+    pub(crate) fn missed<'a>(&self, header: &[String], unread: &'a [String]) -> Option<&'a String> {
+        let best = header.iter().map(|name| self.rank(name)).min().unwrap_or(usize::MAX);
+        let is_guessed = self.targets.is_empty() && !self.is_question;
+        unread.iter().find(|name| {
+            self.is_target(name)
+                || self.names.contains(name)
+                || (is_guessed && self.rank(name) < best && !has_name(&self.ignored, name))
+        })
+    }
+
+    /// Ranks a name as that of the label; 0 is the most likely.
+    fn rank(&self, name: &str) -> usize {
+        let is_possible = (self.is_list || self.keeps_lists()) && may_name_label(name);
+        label_rank(name).unwrap_or(usize::MAX - usize::from(is_possible))
     }
 }
 
-/// What a file declares a column to be.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+fn targets(hints: &Hints) -> Vec<String> {
+    [hints.label.as_slice(), &hints.label_columns].concat()
+}
+
+fn has_name(names: &[String], column: &str) -> bool {
+    let column = loose_name(column);
+    names.iter().any(|name| loose_name(name) == column)
+}
+
+/// What a file declares a column to be. Where shards differ, the greatest counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ColumnType {
-    /// The decimal mark is a point.
-    Number,
     /// Strings, in a file that could have stored numbers.
     Text,
+    /// The decimal mark is a point.
+    Number,
     Category,
+}
+
+/// The columns whose type a file declares.
+pub(crate) type ColumnTypes = BTreeMap<usize, ColumnType>;
+
+/// The types of these `columns`, by their positions among them.
+pub(crate) fn types_at(types: &ColumnTypes, columns: &[usize]) -> ColumnTypes {
+    (0..).zip(columns).filter_map(|(at, column)| Some((at, *types.get(column)?))).collect()
 }
 
 #[derive(Debug)]
@@ -130,12 +209,11 @@ pub(crate) struct Parsed {
     pub(crate) samples: Selection,
     /// A cell for each column; all are empty where there is no header.
     pub(crate) header: Vec<String>,
-    /// `None` for a single column.
+    /// `None` for a text in which none was found.
     pub(crate) separator: Option<u8>,
     /// The column that the file declares to be the label.
     pub(crate) label: Option<usize>,
-    /// The columns in which the format makes a point the decimal mark.
-    pub(crate) numeric: BTreeSet<usize>,
+    pub(crate) types: ColumnTypes,
     pub(crate) remarks: Vec<String>,
 }
 
@@ -145,16 +223,24 @@ impl Parsed {
         Self {
             samples: Selection::from_records(&records, |_| None),
             records,
-            separator: (header.len() > 1).then_some(separator),
+            separator: Some(separator),
             header,
             label: None,
-            numeric: BTreeSet::new(),
+            types: ColumnTypes::new(),
             remarks: Vec::new(),
         }
     }
 
     pub(crate) fn declared_type(&self, column: usize) -> Option<ColumnType> {
-        self.numeric.contains(&column).then_some(ColumnType::Number)
+        self.types.get(&column).copied()
+    }
+
+    /// Adds the types of another shard.
+    pub(crate) fn declare(&mut self, types: ColumnTypes) {
+        for (column, new) in types {
+            let known = self.types.entry(column).or_insert(new);
+            *known = new.max(*known);
+        }
     }
 
     /// Replaces the columns of the classes by one last column `label`.
@@ -183,7 +269,7 @@ impl Parsed {
                 .chain([OneHot::NAME.to_owned()])
                 .collect(),
             label: Some(kept.len()),
-            numeric: (0..kept.len()).filter(|at| self.numeric.contains(&kept[*at])).collect(),
+            types: types_at(&self.types, &kept),
             ..self
         }
     }

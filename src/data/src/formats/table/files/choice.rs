@@ -6,7 +6,10 @@ use std::{
 };
 
 use crate::{
-    contents::names::{self, Confidence, Medium, Shard, TableName, missing_shards},
+    contents::names::{
+        self, BREAKS, Confidence, Medium, Shard, TableName, is_generated, missing_shards,
+        partitions,
+    },
     error::DataError,
     file_type,
     formats::{
@@ -70,7 +73,7 @@ struct Rank {
 
 impl Candidate {
     fn depth(&self) -> usize {
-        self.path.matches('/').count()
+        self.path.matches('/').count() - self.table.first().partition_depth
     }
 
     /// Ranks it as a split with one of these names: `train` comes before `adult_train`.
@@ -232,10 +235,22 @@ fn candidates(root: &Path, files: &[ListedFile], hints: &Hints) -> Vec<Candidate
     files.sort_by_key(|(file, _)| &file.name);
     for (file, mut name) in files {
         let path = file.path().into_owned();
-        let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder).to_owned();
-        let file = TableFile::within(root, &file.name, &file.location);
+        let mut file = TableFile::within(root, &file.name, &file.location);
+        let may_be_part =
+            hints.behaviour().joins_partitions && name.confidence == Confidence::Parquet;
+        if may_be_part {
+            file.partition_depth = partitions(path.as_ref()).count();
+        }
+        let folder = path.rsplitn(file.partition_depth + 2, '/').nth(file.partition_depth + 1);
+        let folder = folder.unwrap_or_default().to_owned();
+        let mut shard = Shard::from_stem(&name.stem);
+        if file.partition_depth > 0 || (may_be_part && is_generated(&name.stem)) {
+            // Only the name of a split sets a part apart.
+            let table = name.stem.split(BREAKS).find(|word| is_split(word)).unwrap_or_default();
+            shard = Some(Shard { table, count: None });
+        }
         if hints.behaviour().joins_shards
-            && let Some(shard) = Shard::from_stem(&name.stem)
+            && let Some(shard) = shard
             && (name.confidence != Confidence::Possible || shard.count.is_some())
         {
             let key = (folder.clone(), shard.table.to_owned(), shard.count, name.ending.clone());
@@ -255,7 +270,11 @@ fn candidates(root: &Path, files: &[ListedFile], hints: &Hints) -> Vec<Candidate
     let outermost = tables.iter().filter(|table| table.is_sure()).map(Candidate::depth).min();
     let has_train = tables.iter().any(|table| table.rank(&TRAIN_NAMES).is_some());
     for table in tables.iter_mut().filter(|table| table.is_sure()) {
-        let (outer, last) = table.folder.rsplit_once('/').unwrap_or(("", &table.folder));
+        let (outer, mut last) = table.folder.rsplit_once('/').unwrap_or(("", &table.folder));
+        if hints.behaviour().joins_partitions {
+            // pandas and Spark write a folder where they are given the name of a file.
+            last = last.trim_end_matches(".parquet");
+        }
         if is_split(last) && Some(table.depth()) == outermost {
             if !has_train && table.rank(&TEST_NAMES).is_none() {
                 table.name.stem = last.to_lowercase();

@@ -18,7 +18,7 @@ use crate::{
         table::{
             dialect::{
                 Records, encoding,
-                parsed::{MAX_TEXT, Parsed, refused, too_much_text},
+                parsed::{ColumnType, MAX_TEXT, Parsed, refused, too_much_text},
             },
             rows::{LabelledRows, RowFilter, Unused},
             sheet::Sheet,
@@ -154,7 +154,7 @@ fn into_sheets(
     );
     let [train, test] = splits.map(|records| {
         let mut parsed = Parsed::of_rows(header.clone(), records, b',');
-        parsed.numeric.extend(number.map(|_| LABEL_COLUMN));
+        parsed.types.extend(number.map(|_| (LABEL_COLUMN, ColumnType::Number)));
         Sheet::from_documents(tree.path(), parsed)
     });
     let mut remarks = vec![Remark::Other("each text file is a row".to_owned())];

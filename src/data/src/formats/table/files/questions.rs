@@ -138,6 +138,8 @@ impl Finder<'_> {
         let choice = contents.choose(true)?;
         let expected = Expected {
             is_question: true,
+            // The task decides how lists are spelt.
+            task: self.hints.named_task().unwrap_or_default(),
             declared: self.hints.declared.clone(),
             ..Expected::new(None, self.inputs, &Hints::default())
         };

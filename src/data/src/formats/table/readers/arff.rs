@@ -9,7 +9,8 @@ use crate::{
     formats::table::dialect::{
         Records,
         parsed::{
-            Expected, Parsed, REPORTED_ROWS, SPLIT, WHOLE, refused, refused_at, too_many_columns,
+            ColumnType, Expected, Parsed, REPORTED_ROWS, SPLIT, WHOLE, refused, refused_at,
+            too_many_columns,
         },
     },
     limits::MAX_PIXELS,
@@ -20,6 +21,7 @@ struct Attribute<'a> {
     name: Cow<'a, str>,
     /// The value that a sparse row leaves out: 0, or the first of a list.
     usual: Cow<'a, str>,
+    is_nominal: bool,
 }
 
 pub(super) fn parse(
@@ -65,7 +67,12 @@ pub(super) fn parse(
         attributes.iter().map(|attribute| attribute.name.trim().to_owned()).collect()
     };
     let mut parsed = Parsed::of_rows(header, records, b',');
-    parsed.numeric = (0..attributes.len()).collect();
+    for (column, attribute) in attributes.iter().enumerate() {
+        let is_category = attribute.is_nominal && expected.behaviour.keeps_declared_types;
+        parsed
+            .types
+            .insert(column, if is_category { ColumnType::Category } else { ColumnType::Number });
+    }
     Ok(parsed)
 }
 
@@ -84,7 +91,8 @@ fn attributes<'a>(
             continue;
         }
         let name = value(&mut line, |letter| letter.is_whitespace() || letter == '{');
-        let usual = match line.trim_start().strip_prefix('{') {
+        let values = line.trim_start().strip_prefix('{');
+        let usual = match values {
             Some(mut list) => value(&mut list, |letter| letter == ',' || letter == '}'),
             None => match value(&mut line, char::is_whitespace).to_ascii_lowercase().as_str() {
                 "relational" => {
@@ -98,7 +106,7 @@ fn attributes<'a>(
                 _ => Cow::Borrowed("0"),
             },
         };
-        attributes.push(Attribute { name, usual });
+        attributes.push(Attribute { name, usual, is_nominal: values.is_some() });
         if attributes.len() > MAX_PIXELS {
             return Err(too_many_columns(file));
         }

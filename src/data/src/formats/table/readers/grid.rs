@@ -2,7 +2,7 @@
 
 use std::{
     cmp::Reverse,
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     ops::{Range, RangeInclusive},
     path::Path,
 };
@@ -11,7 +11,10 @@ use crate::{
     error::DataError,
     formats::table::dialect::{
         Records,
-        parsed::{MAX_TEXT, check_counts, refused, too_many_columns, too_much_text},
+        parsed::{
+            ColumnType, ColumnTypes, MAX_TEXT, check_counts, refused, too_many_columns,
+            too_much_text,
+        },
     },
     limits::{self, MAX_PIXELS},
 };
@@ -151,9 +154,10 @@ impl<'a> Grid<'a> {
     }
 
     /// The positions in `columns` of those that have a cell stored as a number.
-    pub(super) fn numeric(&self, columns: &[usize]) -> BTreeSet<usize> {
+    pub(super) fn numeric(&self, columns: &[usize]) -> ColumnTypes {
         (0..columns.len())
             .filter(|at| self.columns.get(columns[*at]).is_some_and(|column| column.has_number))
+            .map(|at| (at, ColumnType::Number))
             .collect()
     }
 
@@ -201,14 +205,17 @@ impl<'a> Grid<'a> {
         Ok(filled)
     }
 
-    /// The rows, with these columns in this order.
-    pub(super) fn records(&self, columns: &[usize]) -> Result<Records, DataError> {
+    /// The rows, with these columns in this order. `nulls` stand for the absent cells of the first columns.
+    pub(super) fn records(&self, columns: &[usize], nulls: &[&str]) -> Result<Records, DataError> {
         let cells = self.rows.len().saturating_mul(columns.len());
         let size = Size { rows: self.rows.len(), cells, text: self.text.len() };
         check_size(self.file, self.length, size)?;
         let mut records = Records::default();
         let mut row = vec![""; MAX_PIXELS];
         for (line, cells) in self.lines() {
+            for (column, null) in columns.iter().zip(nulls) {
+                row[*column] = null;
+            }
             for cell in cells {
                 row[self.cells[cell].column as usize] = self.text(cell);
             }

@@ -20,7 +20,7 @@ use crate::{
     cancelled::TryWatch,
     error::{DataError, start_of},
     formats::table::dialect::parsed::{
-        Expected, MAX_ROWS, Parsed, REPORTED_ROWS, SPLIT, WHOLE, refused, refused_at,
+        ColumnType, Expected, MAX_ROWS, Parsed, REPORTED_ROWS, SPLIT, WHOLE, refused, refused_at,
         too_many_columns,
     },
     label::{
@@ -62,7 +62,7 @@ pub(super) fn parse(
         && let Ok(Parts(pairs)) = serde_json::from_str(text)
         && pairs.iter().step_by(2).all(|key| key.get() != "\"file_name\"")
     {
-        return table.of_pairs(&pairs, expected);
+        return table.of_pairs(&pairs);
     }
 
     let mut line = 1;
@@ -92,7 +92,7 @@ pub(super) fn parse(
             }
         }
     }
-    table.finish(expected)
+    table.finish()
 }
 
 fn invalid(file: &Path, error: &serde_json::Error) -> DataError {
@@ -103,6 +103,7 @@ fn invalid(file: &Path, error: &serde_json::Error) -> DataError {
 /// The rows that have been read.
 struct Objects<'a> {
     file: &'a Path,
+    expected: &'a Expected,
     grid: Grid<'a>,
     rows: usize,
     /// The keys as they first came, and the number of each.
@@ -114,14 +115,17 @@ struct Objects<'a> {
     nested: BTreeSet<usize>,
     /// The keys that have a list which stays a cell, as in `"labels": ["cat"]`.
     listed: BTreeSet<usize>,
+    /// The keys that have another value than a string somewhere.
+    unquoted: BTreeSet<usize>,
     /// A list that stays a cell is shorter than this.
     item_limit: usize,
 }
 
 impl<'a> Objects<'a> {
-    fn new(file: &'a Path, length: usize, expected: &Expected) -> Self {
+    fn new(file: &'a Path, length: usize, expected: &'a Expected) -> Self {
         Self {
             file,
+            expected,
             grid: Grid::new(file, length),
             rows: 0,
             keys: Vec::new(),
@@ -129,6 +133,7 @@ impl<'a> Objects<'a> {
             order: Vec::new(),
             nested: BTreeSet::new(),
             listed: BTreeSet::new(),
+            unquoted: BTreeSet::new(),
             item_limit: match expected.is_list || expected.task == Task::Multilabel {
                 true => usize::MAX,
                 false if expected.behaviour.unwraps_json_labels => 2,
@@ -151,37 +156,50 @@ impl<'a> Objects<'a> {
 
     fn push(&mut self, column: usize, value: &RawValue) -> Result<(), DataError> {
         match value.get().as_bytes() {
-            [b'[', items @ ..]
-                if !self.nested.contains(&column)
-                    && !items.contains(&b'{')
-                    && !items.contains(&b'[') =>
-            {
-                let Parts(items) = serde_json::from_str(value.get()).unwrap_or(Parts(Vec::new()));
-                let keys =
-                    if items.len() < self.item_limit { &mut self.listed } else { &mut self.nested };
-                keys.insert(column);
-                let items = items.iter().map(|item| match item.get() {
-                    quoted if quoted.starts_with('"') => unquoted(quoted),
-                    bare => bare.into(),
-                });
-                if items.len() > 0 {
-                    self.grid.push(column, &items.collect::<Vec<_>>().join("|"), false)?;
-                }
-            }
+            [b'[', ..] if !self.nested.contains(&column) => self.push_list(column, value.get())?,
             [b'{' | b'[', ..] => drop(self.nested.insert(column)),
-            b"null" => {}
-            [b'"', ..] => self.grid.push(column, &unquoted(value.get()), false)?,
+            b"null" => return Ok(()),
+            [b'"', ..] => return self.grid.push(column, &unquoted(value.get()), false),
             bare => self.grid.push(column, value.get(), !bare.ends_with(b"e"))?,
         }
+        self.unquoted.insert(column);
         Ok(())
     }
 
+    fn push_list(&mut self, column: usize, list: &str) -> Result<(), DataError> {
+        const OPENINGS: [char; 2] = ['[', '{'];
+        let keeps_types = self.expected.behaviour.keeps_declared_types;
+        let Parts(items) = serde_json::from_str(list).unwrap_or(Parts(Vec::new()));
+        let items = Vec::from_iter(items.into_iter().map(RawValue::get));
+        let is_deep = if keeps_types {
+            items.iter().any(|item| item.starts_with(OPENINGS))
+        } else {
+            list[1..].contains(OPENINGS)
+        };
+        if is_deep || items.len() >= self.item_limit {
+            self.nested.insert(column);
+            return Ok(());
+        }
+
+        self.listed.insert(column);
+        // With an unknown item, the labels are unknown.
+        if keeps_types && items.contains(&"null") {
+            return Ok(());
+        }
+        if self.expected.keeps_lists() || (keeps_types && items.len() > 1) {
+            return self.grid.push(column, &format!("[{}]", items.join(",")), false);
+        }
+        if items.is_empty() {
+            return Ok(());
+        }
+        let items = items
+            .iter()
+            .map(|item| if item.starts_with('"') { unquoted(item) } else { (*item).into() });
+        self.grid.push(column, &Vec::from_iter(items).join("|"), false)
+    }
+
     /// The table of one object that maps the names of files to their labels.
-    fn of_pairs(
-        mut self,
-        pairs: &[&'a RawValue],
-        expected: &Expected,
-    ) -> Result<Parsed, DataError> {
+    fn of_pairs(mut self, pairs: &[&'a RawValue]) -> Result<Parsed, DataError> {
         let name_column = self.column("file".into(), None)?;
         let label_column = self.column("label".into(), Some(name_column))?;
         for [name, label] in pairs.as_chunks().0 {
@@ -190,7 +208,7 @@ impl<'a> Objects<'a> {
             self.push(name_column, name)?;
             self.push(label_column, label)?;
         }
-        self.finish(expected)
+        self.finish()
     }
 
     /// The number of a key. A new one goes behind the key `before` it, so that the last column stays the last
@@ -215,7 +233,9 @@ impl<'a> Objects<'a> {
         Ok(new)
     }
 
-    fn finish(mut self, expected: &Expected) -> Result<Parsed, DataError> {
+    fn finish(mut self) -> Result<Parsed, DataError> {
+        let expected = self.expected;
+        let keeps_types = expected.behaviour.keeps_declared_types;
         let name = |column: &usize| self.keys[*column].trim().to_owned();
         // Only a label is taken out of its list: in other rows, an input may have more items.
         let last_flat = self.order.iter().rfind(|column| !self.nested.contains(column)).copied();
@@ -240,13 +260,15 @@ impl<'a> Objects<'a> {
         self.order.retain(|column| !self.nested.contains(column));
 
         // Without its label, another column would be learnt by mistake.
-        let has_label = self.order.iter().any(|column| label_rank(&name(column)) == Some(0));
+        let header = Vec::from_iter(self.order.iter().map(name));
+        let has_label = header.iter().any(|name| label_rank(name) == Some(0));
         let is_guessed = expected.names.len() == expected.text_names.len()
             && !expected.is_question
             && !has_label;
         let needed = nested.iter().find(|name| {
             expected.names.contains(name) || (is_guessed && label_rank(name) == Some(0))
         });
+        let needed = if keeps_types { expected.missed(&header, &nested) } else { needed };
         let is_wrapped =
             self.order.is_empty() || (self.rows == 1 && !expected.is_question && !expected.is_list);
         if let Some(name) = needed.or(nested.first())
@@ -267,9 +289,17 @@ impl<'a> Objects<'a> {
         if self.order.is_empty() {
             return Err(refused(self.file, format!("it is JSON without rows; {FLAT_ROWS}")));
         }
-        let header = self.order.iter().map(name).collect();
-        let mut parsed = Parsed::of_rows(header, self.grid.records(&self.order)?, b',');
-        parsed.numeric = self.grid.numeric(&self.order);
+        let nulls = expected.nulls(&header, |at| self.listed.contains(&self.order[at]));
+        let mut parsed = Parsed::of_rows(header, self.grid.records(&self.order, &nulls)?, b',');
+        parsed.types = self.grid.numeric(&self.order);
+        // Without any number, the writer may have quoted them all.
+        if keeps_types && !parsed.types.is_empty() {
+            for (at, column) in self.order.iter().enumerate() {
+                if !self.unquoted.contains(column) && filled.binary_search(column).is_ok() {
+                    parsed.types.insert(at, ColumnType::Text);
+                }
+            }
+        }
         if !nested.is_empty() {
             let keys = counted(nested.len(), "key");
             let names = listed_names(&nested);

@@ -20,7 +20,7 @@ use crate::{
     error::{DataError, unreadable},
     file_type,
     formats::{
-        parquet::ParquetFile,
+        parquet::{ParquetFile, refusal},
         table::dialect::{
             MAX_CELLS, Records,
             account::{LeftOut, Selection},
@@ -83,8 +83,8 @@ struct Length {
 
 impl Length {
     /// `None` if the file cannot be streamed.
-    fn from_file(file: &TableFile) -> Result<Option<Self>, DataError> {
-        if let Some(parquet) = file.parquet()? {
+    fn from_file(file: &TableFile, expected: &Expected) -> Result<Option<Self>, DataError> {
+        if let Some(parquet) = file.parquet(expected)? {
             return Ok(Some(Self::from_parquet(&parquet)));
         }
         Ok(file.max_unpacked().and_then(|most| {
@@ -175,8 +175,11 @@ impl LongFile {
         threshold: Threshold,
         watch: &mut TryWatch<'_>,
     ) -> Result<Option<(Self, Parsed)>, DataError> {
-        let lengths: Option<Vec<_>> =
-            table.shards().iter().map(Length::from_file).collect::<Result<_, _>>()?;
+        let lengths: Option<Vec<_>> = table
+            .shards()
+            .iter()
+            .map(|file| Length::from_file(file, expected))
+            .collect::<Result<_, _>>()?;
         let length = lengths.into_iter().flatten().fold(Length::default(), Length::plus);
         if length.lines <= threshold.rows && length.bytes <= threshold.bytes.min(MAX_CELLS as u64) {
             return Ok(None);
@@ -250,7 +253,7 @@ impl LongFile {
     /// `None` if it is neither Parquet nor CSV.
     fn columns(&self) -> Result<Option<usize>, DataError> {
         let file = self.table.first();
-        if let Some(parquet) = file.parquet()? {
+        if let Some(parquet) = file.parquet(&self.expected)? {
             return Ok(Some(parquet.names().len()));
         }
         file.stream(|input| self.csv_columns(file.path(), input))
@@ -312,7 +315,8 @@ impl LongFile {
             let mut each = |block: Parsed| {
                 each(joiner.get_or_insert_with(|| Joiner::new(&block)).adapt(block, path)?)
             };
-            if let Some(parquet) = file.parquet()? {
+            if let Some(parquet) = file.parquet(&self.expected)? {
+                parquet.check(&self.expected).map_err(refusal(path))?;
                 parquet_rows::each_block(path, &parquet, &mut rows, self.block_bytes, &mut each)?;
                 continue;
             }

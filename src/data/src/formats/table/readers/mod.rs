@@ -12,11 +12,11 @@ mod parquet_rows;
 pub(super) mod table_file;
 mod workbook;
 
-use std::{collections::BTreeSet, path::Path};
+use std::path::Path;
 
 use super::dialect::{
     self,
-    parsed::{Expected, Parsed, check_counts},
+    parsed::{ColumnTypes, Expected, Parsed, check_counts},
 };
 use crate::{
     cancelled::TryWatch,
@@ -39,13 +39,13 @@ pub(super) fn parse_table(
     watch: &mut TryWatch<'_>,
 ) -> Result<Parsed, DataError> {
     let first = table.first();
-    let mut all = parse(first.path(), first.content()?, expected, watch)?;
+    let mut all = parse(first.path(), first.content()?, &first.expecting(expected), watch)?;
     let mut joiner = Joiner::new(&all);
     for file in &table.shards()[1..] {
         joiner.begin_shard();
         joiner.append(
             &mut all,
-            parse(file.path(), file.content()?, expected, &mut |_, _| Ok(()))?,
+            parse(file.path(), file.content()?, &file.expecting(expected), &mut |_, _| Ok(()))?,
             file.path(),
         )?;
     }
@@ -64,7 +64,7 @@ pub(super) fn parse(
             return workbook::parse(file, &bytes, expected, watch);
         }
         Content::Other(bytes) if is_parquet(&bytes) => {
-            return parquet_rows::parse(file, bytes, watch);
+            return parquet_rows::parse(file, bytes, expected, watch);
         }
         Content::Other(bytes) => bytes,
     };
@@ -84,7 +84,7 @@ pub(super) fn parse(
     } else {
         let (records, syntax) = dialect::split(file, &text, expected, watch)?;
         match orange::Header::of(&records, syntax.separator) {
-            Some(header) if !is_only_csv => header.parse(&records, &BTreeSet::new(), expected),
+            Some(header) if !is_only_csv => header.parse(&records, &ColumnTypes::new(), expected),
             _ if expected.is_list && !b",;|\t".contains(&syntax.separator) => {
                 named_lines::parse(&text, expected.task)
             }

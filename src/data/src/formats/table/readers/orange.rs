@@ -1,14 +1,12 @@
 //! The headers of Orange: rows of names, types and flags, or one row of names such as `cD#species`.
 
-use std::collections::BTreeSet;
-
 use crate::{
     formats::{
         numeral::Numeral,
         table::{
             dialect::{
                 Records,
-                parsed::{Expected, Parsed},
+                parsed::{ColumnType, ColumnTypes, Expected, Parsed, types_at},
             },
             inputs::free_text::mean_words,
         },
@@ -36,6 +34,8 @@ const MISSING: [&str; 2] = ["?", "~"];
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Role {
     Input,
+    /// An input that is declared as discrete.
+    Category,
     Class,
     /// Flagged as `meta`, or a string. It is used only as free text.
     Meta,
@@ -91,8 +91,13 @@ impl Header {
 
         let mut columns = Vec::new();
         for ((name, role), kind) in records.cells(0).zip(roles).zip(&types) {
-            let is_text = role == Role::Input && ["s", "string", "text", "basket"].contains(kind);
-            columns.push((name.to_owned(), if is_text { Role::Meta } else { role }));
+            let role = match (role, *kind) {
+                (Role::Input, "s" | "string" | "text" | "basket") => Role::Meta,
+                (Role::Input, "d" | "discrete") => Role::Category,
+                (Role::Input, values) if values.contains(' ') => Role::Category,
+                _ => role,
+            };
+            columns.push((name.to_owned(), role));
         }
         Some(Self { columns, rows, separator })
     }
@@ -104,11 +109,11 @@ impl Header {
     }
 
     /// The table without its unused columns. Those that a model or the user names stay, and so do all in a
-    /// table that is written back. `numeric` is [`Parsed::numeric`] for all columns.
+    /// table that is written back. `types` are those of all columns.
     pub(super) fn parse(
         self,
         records: &Records,
-        numeric: &BTreeSet<usize>,
+        types: &ColumnTypes,
         expected: &Expected,
     ) -> Parsed {
         let is_kept: Vec<bool> = (self.columns.iter())
@@ -116,7 +121,7 @@ impl Header {
             .map(|((name, role), column)| {
                 let cells = (self.rows..records.count()).map(|row| records.cell(row, column));
                 let is_used = match role {
-                    Role::Input | Role::Class => true,
+                    Role::Input | Role::Category | Role::Class => true,
                     Role::Meta => expected.finds_text && mean_words(name, cells).is_some(),
                     Role::Unused => false,
                 };
@@ -134,9 +139,8 @@ impl Header {
             );
         }
 
-        let kept_columns = (0..is_kept.len()).filter(|column| is_kept[*column]);
-        let numeric = kept_columns.enumerate().filter(|(_, column)| numeric.contains(column));
-        let numeric = numeric.map(|(position, _)| position).collect();
+        let kept_columns = Vec::from_iter((0..is_kept.len()).filter(|column| is_kept[*column]));
+        let mut types = types_at(types, &kept_columns);
         let mut kept = Vec::new();
         let mut left = Vec::new();
         let mut label = None;
@@ -147,11 +151,13 @@ impl Header {
             }
             if role == Role::Class {
                 label.get_or_insert(kept.len());
+            } else if role == Role::Category && expected.behaviour.keeps_declared_types {
+                types.insert(kept.len(), ColumnType::Category);
             }
             kept.push(name);
         }
 
-        let mut parsed = Parsed { label, numeric, ..Parsed::of_rows(kept, rows, self.separator) };
+        let mut parsed = Parsed { label, types, ..Parsed::of_rows(kept, rows, self.separator) };
         if !left.is_empty() {
             let columns = counted(left.len(), "column");
             let names = listed_names(&left);
@@ -174,6 +180,8 @@ fn name_and_role(cell: &str) -> (String, Role) {
             Role::Unused
         } else if marks.contains(['m', 'S']) {
             Role::Meta
+        } else if marks.contains('D') {
+            Role::Category
         } else {
             Role::Input
         };

@@ -10,11 +10,10 @@ use crate::{
         parquet::{ParquetFile, refusal},
         table::dialect::{
             Records,
-            parsed::{Parsed, SPLIT, WHOLE, check_counts},
+            parsed::{Expected, Parsed, SPLIT, WHOLE, check_counts},
         },
     },
     limits::memory,
-    summary::{counted, listed_names},
 };
 
 /// The bytes by which a table grows between two checks of its size.
@@ -36,9 +35,11 @@ fn size_of(records: &Records) -> Size {
 pub(super) fn parse(
     file: &Path,
     bytes: Vec<u8>,
+    expected: &Expected,
     watch: &mut TryWatch<'_>,
 ) -> Result<Parsed, DataError> {
-    let parquet = ParquetFile::from_bytes(bytes).map_err(refusal(file))?;
+    let parquet = ParquetFile::from_bytes(file, bytes, expected).map_err(refusal(file))?;
+    parquet.check(expected).map_err(refusal(file))?;
     check_counts(file, parquet.rows(), parquet.rows().saturating_mul(parquet.names().len()))?;
     let mut checked = 0;
     let records = read(file, &parquet, &mut Rows::Filled, &mut |records| {
@@ -121,21 +122,13 @@ fn read<E: From<DataError>>(
 
 fn table_of(parquet: &ParquetFile, records: Records) -> Parsed {
     let header = parquet.names().iter().map(|name| name.trim().to_owned()).collect();
-    let names = parquet.unread_columns();
-    let unread = (!names.is_empty()).then(|| {
-        format!(
-            "{} of an index, or of nested or binary values, left out: {}",
-            counted(names.len(), "column"),
-            listed_names(names)
-        )
-    });
     let photos = parquet.photo_column().map(|_| {
         "its photos are left out (to learn from them, give the unpacked file as folder:PATH)"
             .to_owned()
     });
     Parsed {
-        numeric: (0..parquet.names().len()).filter(|column| parquet.is_numeric(*column)).collect(),
-        remarks: unread.into_iter().chain(photos).collect(),
+        types: parquet.types().collect(),
+        remarks: parquet.remark().into_iter().chain(photos).collect(),
         ..Parsed::of_rows(header, records, b',')
     }
 }

@@ -20,7 +20,10 @@ use crate::{
         parquet::{ParquetFile, is_parquet_file, refusal},
         table::dialect::{
             Records,
-            parsed::{MAX_TEXT, Parsed, refused, too_much_text},
+            parsed::{
+                ColumnType, ColumnTypes, Expected, MAX_TEXT, Parsed, refused, too_much_text,
+                types_at,
+            },
         },
         tree::{Address, tar_file},
         zip_archive::{self, Archive},
@@ -65,6 +68,8 @@ pub(crate) struct TableFile {
     path: PathBuf,
     /// The archive that it is in, and its position there.
     member: Option<(PathBuf, usize)>,
+    /// As in [`Expected`].
+    pub(crate) partition_depth: usize,
 }
 
 pub(in crate::formats::table) enum Content {
@@ -100,7 +105,7 @@ impl Content {
 
 impl TableFile {
     pub(crate) fn at(path: &Path) -> Self {
-        Self { path: path.to_owned(), member: None }
+        Self { path: path.to_owned(), member: None, partition_depth: 0 }
     }
 
     /// A file in this folder or archive.
@@ -108,13 +113,22 @@ impl TableFile {
         Self {
             path: container.join(path_from_bytes(name)),
             member: location.position().map(|position| (container.to_owned(), position)),
+            partition_depth: 0,
         }
     }
 
+    /// What is expected of this shard of a table.
+    pub(super) fn expecting(&self, expected: &Expected) -> Expected {
+        Expected { partition_depth: self.partition_depth, ..expected.clone() }
+    }
+
     /// `None` unless it is a Parquet file on its own, whose parts can be read in any order.
-    pub(super) fn parquet(&self) -> Result<Option<ParquetFile>, DataError> {
+    pub(super) fn parquet(&self, expected: &Expected) -> Result<Option<ParquetFile>, DataError> {
         is_parquet_file(&self.path)
-            .then(|| ParquetFile::open(&self.path).map_err(refusal(&self.path)))
+            .then(|| {
+                ParquetFile::open(&self.path, &self.expecting(expected))
+                    .map_err(refusal(&self.path))
+            })
             .transpose()
     }
 
@@ -258,6 +272,8 @@ pub(super) struct Joiner {
     /// The lines of the earlier shards, and those so far.
     offset: usize,
     lines: usize,
+    /// The types of the blocks so far. A shard whose column is all null may not declare it.
+    types: ColumnTypes,
 }
 
 fn last_line(part: &Parsed) -> usize {
@@ -267,7 +283,12 @@ fn last_line(part: &Parsed) -> usize {
 
 impl Joiner {
     pub(super) fn new(first: &Parsed) -> Self {
-        Self { header: first.header.clone(), offset: 0, lines: last_line(first) }
+        Self {
+            header: first.header.clone(),
+            offset: 0,
+            lines: last_line(first),
+            types: first.types.clone(),
+        }
     }
 
     pub(super) fn begin_shard(&mut self) {
@@ -285,7 +306,10 @@ impl Joiner {
             Records::default(),
             part.separator.unwrap_or(b','),
         );
-        self.append(&mut block, part, file).map(|()| block)
+        block.types.extend(self.types.iter().filter(|(_, known)| **known != ColumnType::Number));
+        self.append(&mut block, part, file)?;
+        self.types.clone_from(&block.types);
+        Ok(block)
     }
 
     pub(super) fn append(
@@ -316,7 +340,7 @@ impl Joiner {
             );
         }
 
-        all.numeric.extend((0..columns.len()).filter(|at| part.numeric.contains(&columns[*at])));
+        all.declare(types_at(&part.types, &columns));
         self.lines = self.lines.max(self.offset + last_line(&part));
         for remark in part.remarks {
             if !all.remarks.contains(&remark) {

@@ -119,14 +119,14 @@ pub(super) fn parse(
 
 fn arranged(grid: &Grid<'_>, expected: &Expected) -> Result<Parsed, DataError> {
     let columns = grid.filled_columns();
-    let records = grid.records(&columns)?;
-    let numeric = grid.numeric(&columns);
+    let records = grid.records(&columns, &[])?;
+    let types = grid.numeric(&columns);
     if expected.behaviour.interprets_workbooks
         && let Some(header) = orange::Header::of(&records, b',')
     {
-        return Ok(header.parse(&records, &numeric, expected));
+        return Ok(header.parse(&records, &types, expected));
     }
-    Ok(Parsed { numeric, ..dialect::arrange(records, columns.len(), b',', expected) })
+    Ok(Parsed { types, ..dialect::arrange(records, columns.len(), b',', expected) })
 }
 
 fn merges(file: &Path, workbook: &mut Workbook<'_>, sheet: &str) -> Result<Vec<Merge>, DataError> {

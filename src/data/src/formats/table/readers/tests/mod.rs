@@ -1,5 +1,6 @@
 //! One table in every format, and files that are refused.
 
+mod declared;
 mod spellings;
 
 use std::fs;

@@ -1,0 +1,159 @@
+//! What files declare: lists, nulls, categories and partitions.
+
+use std::path::{Path, PathBuf};
+
+use super::*;
+use crate::{
+    formats::table::{
+        ColumnType::{Category, Number, Text},
+        Expected,
+        dialect::parsed::Parsed,
+        readers::{
+            long_file::{LongFile, Threshold},
+            parse,
+            table_file::{Content, Table, TableFile},
+        },
+    },
+    label::targets::Task,
+};
+
+fn fixture(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/data/parquet").join(name)
+}
+
+fn read_fixture(name: &str, hints: &Hints) -> Result<Data, DataError> {
+    let source: Source = fixture(name).to_str().unwrap().parse()?;
+    source.read_with(&Reading::default(), hints, &mut |_, _| {})
+}
+
+fn parsed(text: &str, hints: &Hints) -> Result<Parsed, DataError> {
+    let expected = Expected::new(None, &[], hints);
+    parse("".as_ref(), Content::Other(text.into()), &expected, &mut |_, _| Ok(()))
+}
+
+fn cells(table: &Parsed, column: usize) -> Vec<&str> {
+    table.samples.iter().map(|row| table.records.cell(*row, column)).collect()
+}
+
+fn multilabel() -> Hints {
+    Hints { task: Some(Task::Multilabel), ..Hints::default() }
+}
+
+fn released() -> Hints {
+    Hints { rules: Rules::V07, ..Hints::default() }
+}
+
+#[test]
+fn json_keeps_its_lists_and_nulls_where_labels_are_learnt() {
+    let lists = [r#"["a|b", "[c]"]"#, "[]", "null", "[1.0, false]", "[1, null]", r#""""#];
+    let rows = lists.map(|list| format!("{{\"x\":1,\"labels\":{list},\"note\":null}}\n"));
+    let text = rows.concat() + "{\"x\":2}";
+    let table = parsed(&text, &multilabel()).unwrap();
+    assert_eq!(
+        cells(&table, 1),
+        [r#"["a|b","[c]"]"#, "[]", "null", "[1.0,false]", "null", "", "null"]
+    );
+    assert_eq!(cells(&table, 2), [""; 7]);
+    let table = parsed(&rows[1..].concat(), &Hints { rules: Rules::V07, ..multilabel() }).unwrap();
+    assert_eq!(cells(&table, 1), ["", "", "1.0|false", "1|null", ""]);
+}
+
+#[test]
+fn formats_declare_their_categories_and_strings() {
+    for (text, types) in [
+        (json_lines(), vec![Number, Text, Text]),
+        ("{\"x\":\"1\",\"kind\":\"a\"}\n".repeat(2), vec![]),
+        ("{\"x\":1,\"kind\":true}\n".repeat(2), vec![Number]),
+        (arff(), vec![Number, Category, Category]),
+        (orange(), vec![Category]),
+        ("x,D#zip,c#kind\n1,2,3\n".to_owned(), vec![Category]),
+    ] {
+        assert_eq!(
+            Vec::from_iter(parsed(&text, &Hints::default()).unwrap().types.into_values()),
+            types
+        );
+        assert!(parsed(&text, &released()).unwrap().types.values().all(|old| *old == Number));
+    }
+}
+
+#[test]
+fn no_other_column_is_learnt_in_place_of_an_unread_one() {
+    let says = |name: &str, hints: Hints, part: &str| {
+        let said = read_fixture(name, &hints).unwrap_err().to_string();
+        assert!(said.contains(part), "{said}");
+    };
+    says("nested_label.parquet", Hints::default(), "`class` holds vectors, or nested");
+    let named = Hints { label: Some("point".to_owned()), ..Hints::default() };
+    says("nested.parquet", named, "`point` holds vectors, or nested");
+    says(
+        "embedding.parquet",
+        Hints::default(),
+        "left out: embedding; write each input in a column",
+    );
+    let rows = "{\"x\":1,\"tags\":[{\"name\":\"a\"}],\"year\":2}\n".repeat(3);
+    assert!(
+        parsed(&rows, &multilabel()).unwrap_err().to_string().contains("`tags` holds JSON lists")
+    );
+}
+
+#[test]
+fn partitions_are_the_table_that_was_written() {
+    let plain = read_fixture("plants.parquet", &Hints::default()).unwrap();
+    assert_eq!(read_fixture("partitioned", &Hints::default()).unwrap().id(), plain.id());
+    let refusal = read_fixture("partitioned", &released()).unwrap_err();
+    assert!(refusal.to_string().contains("several tables"));
+
+    let part = fixture("partitioned/soil=clay/species=ivy");
+    let asked = crate::PredictionInput::open(&part, plain.table(), &Hints::default())
+        .map(|rows| rows.count());
+    assert!(asked.unwrap() > 0);
+}
+
+#[test]
+fn shards_and_partitions_are_joined_whatever_their_writer_calls_them() {
+    let uuid = "12cbd30b4b274c8d84912caf969f5087";
+    for (names, train, test) in [
+        ("data_0 data_1 data_12", 180, 0),
+        (&format!("{uuid}-0 {uuid}-1"), 120, 0),
+        ("t/a=x%2Fy/b=1/data_0 t/a=__HIVE_DEFAULT_PARTITION__/b=2/part.0", 120, 0),
+        ("a=1/train a=1/test a=2/train a=2/test", 120, 120),
+        ("train.parquet/a=1/0 train.parquet/a=2/0 test.parquet/a=1/0", 120, 60),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        for name in names.split(' ') {
+            let file = folder.path().join(format!("{name}.parquet"));
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::copy(fixture("plants.parquet"), file).unwrap();
+        }
+        let data = Data::open(folder.path().to_str().unwrap()).unwrap();
+        assert_eq!(data.sample_count(), train + test, "{names}");
+        assert!(test == 0 || data.shape().test as usize == test, "{names}");
+        assert_eq!(data.names(), ["fern", "ivy", "rose"]);
+    }
+}
+
+#[test]
+fn the_sample_and_the_blocks_of_long_shards_have_their_types() {
+    let mut table = Table::new(TableFile::at(&fixture("categories.parquet")));
+    table.push(TableFile::at(&fixture("categories_arrow.parquet")));
+    let threshold = Threshold { rows: 2, bytes: u64::MAX, block_bytes: 1 };
+    let survey = LongFile::survey(&table, &Expected::default(), threshold, &mut |_, _| Ok(()));
+    let (long, sample) = survey.unwrap().unwrap();
+    assert!(sample.types.values().eq(&[Category, Category, Text, Number]));
+    long.each_block(|block| {
+        assert_eq!(block.types, sample.types);
+        Ok::<_, DataError>(())
+    })
+    .unwrap();
+}
+
+#[test]
+fn a_file_of_photos_is_a_set_of_its_column_image() {
+    let data = read_fixture("masks.parquet", &Hints::default()).unwrap();
+    assert!(data.are_images() && data.found().unwrap().contains("left out: mask"));
+    assert_ne!(data.id(), read_fixture("masks.parquet", &released()).unwrap().id());
+
+    let absent = Hints { label: Some("colour".to_owned()), ..Hints::default() };
+    let said = read_fixture("photos", &absent).unwrap_err().to_string();
+    assert!(said.contains("data/train-00000-of-00002.parquet has no column"), "{said}");
+}
