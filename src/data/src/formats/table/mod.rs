@@ -47,6 +47,7 @@ use crate::{
     summary::{counted, listed_names},
     text::{shown, thousands},
 };
+pub(crate) use dialect::parsed::{ColumnType, Expected};
 use dialect::parsed::{FITTED, NUMBERS_READ, WHOLE};
 use division::DividedRows;
 use encoder::Encoder;

@@ -15,7 +15,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    listing::{Inventory, Seen},
+    listing::{Inventory, Seen, Survey},
     walk,
 };
 use crate::{
@@ -30,7 +30,7 @@ use crate::{
     limits::memory,
     source::{choices::LabelSource, hints::Hints, remark::others},
     summary::listed,
-    text::{folded, position, shown},
+    text::{folded, percent_decoded, position, shown},
 };
 use assembly::{Labels, add_tests, assemble};
 use column::Quantity;
@@ -137,7 +137,7 @@ fn labelled(
     }
     memory::require(survey.images.len() as u64 * LABELLED_BYTES)
         .map_err(unreadable(tree.path()))?;
-    let (paths, list_paths) = Path::below_common(&survey.images, &survey.lists);
+    let (paths, list_paths) = paths(tree, &survey);
     let classes = by_folders.as_ref().map_or(&[][..], |set| &set.classes);
     let lists = match Lists::read(tree, &survey.lists, &list_paths, &paths, classes, hints) {
         Err(_) if are_classes && by_folders.is_ok() => return by_folders,
@@ -191,6 +191,18 @@ fn labelled(
     set.remarks.extend(warning);
     set.columns = lists.subject_columns(&images.collect::<Vec<_>>());
     Ok(set)
+}
+
+/// The paths of the images and of the lists.
+fn paths(tree: &FileTree, survey: &Survey) -> (Vec<Path>, Vec<Path>) {
+    let (images, mut lists) = Path::below_common(&survey.images, &survey.lists);
+    if tree.medium() == Medium::EmbeddedImages {
+        // The name of such a list is the escaped path of its Parquet file, which messages should show.
+        for list in &mut lists {
+            list.text = percent_decoded(list.file()).into();
+        }
+    }
+    (images, lists)
 }
 
 /// What has to give the labels, if the user, the task or the format settles that.

@@ -112,8 +112,7 @@ pub(super) fn tables(
     let choice = contents.choose(reading.test_only)?;
     let sheet = open(&choice.first, &expected, reading, threshold, watch)?;
     if sheet.names().len() < 2 {
-        let reason = "it has only one column; separate the cells with commas, semicolons or tabs";
-        return Err(sheet.error_at(None, None, reason.to_owned()));
+        return Err(only_one_column(&sheet));
     }
 
     if reading.table.is_empty() {
@@ -187,6 +186,16 @@ pub(super) fn tables(
     let first = LabelledRows::new(sheet, target.column, filter, target.unused, hints)?;
     let tables = Tables::new(first, test, reading, remarks);
     Ok(Tables { is_test: tables.is_test || choice.is_test, label_remarks, ..tables })
+}
+
+fn only_one_column(sheet: &Sheet) -> DataError {
+    let mut ways = sheet.layout_remarks();
+    if sheet.separator().is_some() {
+        ways.push("write each input in a column of its own".to_owned());
+    } else {
+        ways = vec!["separate the cells with commas, semicolons or tabs".to_owned()];
+    }
+    sheet.error_at(None, None, format!("it has only one column; {}", ways.join("; ")))
 }
 
 fn open(
