@@ -65,6 +65,8 @@ pub(crate) struct Expected {
     pub(crate) task: Task,
     pub(crate) behaviour: Behaviour,
     pub(crate) declared: Declarations,
+    /// The name of the number that a model has learnt, and its size in training.
+    pub(crate) target_size: Option<(String, f64)>,
 }
 
 impl Expected {
@@ -96,24 +98,26 @@ impl Expected {
             finds_text: matches!(hints.text, TextColumns::Detected | TextColumns::Required),
             task,
             behaviour: *hints.behaviour(),
+            target_size: hints.target_size(),
             declared: hints.declared.clone(),
         }
     }
 
     /// For a list of files and their labels. All versions have parsed its text alike.
     pub(crate) fn for_list(hints: &Hints) -> Self {
-        let Behaviour { keeps_declared_types, joins_partitions, prefers_image_column, .. } =
-            *hints.behaviour();
+        let own = hints.behaviour();
         Self {
             is_list: true,
             task: hints.named_task().unwrap_or_default(),
             targets: targets(hints),
             behaviour: Behaviour {
-                keeps_declared_types,
-                joins_partitions,
-                prefers_image_column,
+                keeps_declared_types: own.keeps_declared_types,
+                joins_partitions: own.joins_partitions,
+                prefers_image_column: own.prefers_image_column,
+                reads_whole_targets: own.reads_whole_targets,
                 ..Behaviour::default()
             },
+            target_size: hints.target_size(),
             declared: hints.declared.clone(),
             ..Self::default()
         }
