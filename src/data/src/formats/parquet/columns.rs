@@ -39,6 +39,20 @@ pub(super) struct Columns {
     pub(super) unread: Vec<String>,
 }
 
+impl Columns {
+    fn set_nulls(&mut self, expected: &Expected) {
+        let nulls = expected.nulls(
+            &self.names,
+            |at| matches!(&self.cells[at], Cells::Stored(leaf) if leaf.is_list()),
+        );
+        for (cells, null) in self.cells.iter_mut().zip(nulls) {
+            if let Cells::Stored(leaf) = cells {
+                leaf.null = null;
+            }
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(super) enum Cells {
     Stored(Leaf),
@@ -131,15 +145,7 @@ pub(super) fn choose(
         columns.types.extend(declared.map(|declared| (column, declared)));
     }
 
-    let nulls = expected.nulls(
-        &columns.names,
-        |at| matches!(&columns.cells[at], Cells::Stored(leaf) if leaf.is_list()),
-    );
-    for (cells, null) in columns.cells.iter_mut().zip(nulls) {
-        if let Cells::Stored(leaf) = cells {
-            leaf.null = null;
-        }
-    }
+    columns.set_nulls(expected);
     Ok(columns)
 }
 
