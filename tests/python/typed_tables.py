@@ -36,6 +36,7 @@ def table(draw, target):
             "zip": pd.Categorical(column(lambda: draw.choice([10115, 20095, 80331, 50667]))),
             "is_new": pd.array(column(lambda: draw.random() < 0.5), "boolean"),
             "day": column(lambda: date(2020, 1, 1) + timedelta(draw.randrange(1500))),
+            "wait": pd.to_timedelta(column(lambda: draw.randrange(-9000, 900_000)), unit="s"),
             "seen": moments.tz_convert(draw.choice(ZONES)),
         }
     )

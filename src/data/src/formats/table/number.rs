@@ -24,6 +24,8 @@ const GROUP: usize = 5;
 pub(crate) struct Priors {
     /// Whether three digits beside a currency are thousands.
     pub(crate) groups_money: bool,
+    /// Whether `1 days 12:00:00` is the number 1.5.
+    pub(crate) reads_durations: bool,
     pub(crate) decimal: Option<DecimalMark>,
     /// The columns that a model reads as numbers, with the size of those in training.
     pub(crate) sizes: Vec<(usize, f64)>,
@@ -53,6 +55,7 @@ impl Numbers {
         )?;
         let (mut notations, values): (Vec<Notation>, Vec<_>) = found.into_iter().flatten().unzip();
         for (column, notation) in notations.iter_mut().enumerate() {
+            notation.reads_durations = priors.reads_durations;
             if table.declared_type(column) == Some(ColumnType::Number) {
                 notation.use_point();
             }
@@ -140,6 +143,7 @@ pub(crate) struct Notation {
     /// The marks of the plain cells that have two meanings, and whether there are numbers that are not plain.
     doubtful: [bool; 2],
     has_others: bool,
+    reads_durations: bool,
 }
 
 /// What the cells of a column say about its notation.
@@ -178,6 +182,8 @@ impl<'a> Evidence<'a> {
             let comma = if has_mark { written.value(Mark::Comma) } else { point };
             self.has_others = true;
             self.add((point, comma), written.digits, written.unit);
+        } else {
+            self.has_others |= days(cell).is_some();
         }
         f64::NAN
     }
@@ -218,7 +224,7 @@ impl Notation {
             Some(digits) if are_thousands(whole, two_readings) => (mark_in(digits).other(), None),
             _ => (Mark::Point, example.map(str::to_owned)),
         };
-        Self { mark, unit, is_proven, ambiguous, doubtful, has_others }
+        Self { mark, unit, is_proven, ambiguous, doubtful, has_others, reads_durations: false }
     }
 
     pub(crate) fn is_percent(&self) -> bool {
@@ -279,7 +285,9 @@ impl Notation {
         if let Some(Plain { value, mark, grouped }) = Plain::of(cell) {
             return Some(if mark == Some(self.mark) { value } else { grouped.unwrap_or(value) });
         }
-        let written = Numeral::of(cell)?;
+        let Some(written) = Numeral::of(cell) else {
+            return if self.reads_durations { days(cell) } else { None };
+        };
         if !written.unit.is_empty() && !singular(written.unit).eq_ignore_ascii_case(&self.unit) {
             return None;
         }
@@ -288,7 +296,7 @@ impl Notation {
 
     /// Whether a cell has this decimal mark and this unit. Only zero and money need no unit, because another may scale them.
     pub(crate) fn explains(&self, cell: &str) -> bool {
-        let Some(written) = Numeral::of(cell) else { return false };
+        let Some(written) = Numeral::of(cell) else { return self.read(cell).is_some() };
         let Some(value) = written.value(self.mark) else { return false };
         singular(written.unit).eq_ignore_ascii_case(&self.unit)
             || (written.unit.is_empty() && (value == 0.0 || is_money(&self.unit)))
@@ -304,6 +312,17 @@ impl Notation {
         let value = self.read(cell)?;
         (cell.parse() != Ok(value)).then_some((cell, value))
     }
+}
+
+/// A duration as pandas writes it, such as `-1 days +23:59:59`. Whole days are a number with a unit already.
+fn days(cell: &str) -> Option<f64> {
+    let (days, rest) = cell.split_once(' ')?;
+    let (hours, rest) = rest.strip_prefix("days ")?.split_once(':')?;
+    let (minutes, seconds) = rest.split_once(':')?;
+    let [days, hours, minutes, seconds] =
+        [days, hours, minutes, seconds].map(|part| part.parse::<f64>().ok());
+    let value = days? + (hours? + (minutes? + seconds? / 60.0) / 60.0) / 24.0;
+    value.is_finite().then_some(value)
 }
 
 /// `years` as `year`; `ms` stays.

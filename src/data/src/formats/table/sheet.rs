@@ -297,6 +297,7 @@ impl Sheet {
         let sizes = self.sizes.iter().filter_map(|(name, size)| Some((self.find(name)?, *size)));
         Priors {
             groups_money: self.groups_money,
+            reads_durations: self.groups_money,
             decimal: self.declared.decimal,
             sizes: sizes.collect(),
         }

@@ -157,3 +157,21 @@ fn a_file_of_photos_is_a_set_of_its_column_image() {
     let said = read_fixture("photos", &absent).unwrap_err().to_string();
     assert!(said.contains("data/train-00000-of-00002.parquet has no column"), "{said}");
 }
+
+#[test]
+fn a_duration_is_a_number_of_days() {
+    let spans = ["0 days 06:00:00", "-1 days +18:00:00", "2 days 00:00:00.0", "3 days"];
+    let text = |spans: [&str; 4]| {
+        let rows = (0..60).map(|at| format!("{},{}.5,{}\n", spans[at % 4], at * 7 % 61, at % 2));
+        format!("span,x,label\n{}", String::from_iter(rows))
+    };
+    let all = Reading { test_share: Some(0.0), ..Reading::default() };
+    let inputs = |text: String, hints: Hints| {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, text).unwrap();
+        let source = Source::Csv { path: file.path().to_owned(), label: None };
+        source.read_with(&all, &hints, &mut |_, _| {}).unwrap().table()[0].clone()
+    };
+    assert_eq!(inputs(text(spans), Hints::default()).mean, (0.25 - 0.25 + 2.0 + 3.0) / 4.0);
+    assert!(inputs(text(spans), released()).text.is_some());
+}
