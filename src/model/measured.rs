@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// Average precision needs all answers at once. Beyond this many, only the first samples are scored, whose order is random.
-const MAX_OUTPUTS: usize = 1 << 24;
+pub(super) const MAX_OUTPUTS: usize = 1 << 24;
 /// The points of an event.
 const MAX_POINTS: usize = 500;
 /// Marks a [`Score`] whose two counts are the bits of floats. Those are positive, so neither exceeds its `samples`.

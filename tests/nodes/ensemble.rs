@@ -7,7 +7,10 @@ use safetensors::{Dtype, SafeTensors, tensor::TensorView};
 use serde_json::Value;
 
 use super::adapters::{join, last, run};
-use crate::support::{Outcome, events, grey_png};
+use crate::{
+    commands::tasks::write_listed_photos,
+    support::{Outcome, events, grey_png},
+};
 
 /// The members see 48 and 32 pixels.
 const TUNE: &str = "--json --data=folder:pets --features=tiny --tune --image-size=32";
@@ -103,6 +106,95 @@ fn verify_makes_both_members_and_their_weights_again() {
     change_weight(&folder.join("both"));
     let Outcome { code, err, .. } = verify();
     assert!(code == 1 && err.contains("quick.percent is the first tensor that differs"), "{err}");
+}
+
+const TUNE_LISTED: &str = "train --json --data=photos --features=tiny --tune --image-size=32";
+
+#[test]
+fn each_member_keeps_its_own_interval_or_threshold() {
+    let folder = write_listed_photos();
+    let folder = folder.path();
+    let report = |line: &str, event| last(&run(folder, "first", line), event);
+    for (target, task) in [("tone", "regression"), ("tags", "multilabel")] {
+        // On so few photos, the result is sometimes one model alone.
+        let store =
+            (1..10).map(|seed| (seed, format!("--store={task}-{seed}"))).find(|(seed, store)| {
+                let flags =
+                    format!("--target={target} --task={task} --seed={seed} {store} --out=both");
+                report(&format!("{TUNE_LISTED} {flags}"), "done");
+                report("inspect --json both", "inspect")["quick_percent"].is_number()
+            });
+        let (_, store) = store.unwrap();
+        for which in ["best", "quick", "tuned"] {
+            let [of_store, of_file] = [&store, "both"].map(|from| {
+                report(&format!("export --json {from} --which={which} --out={which}"), "saved");
+                fs::read(folder.join(which)).unwrap()
+            });
+            assert!(of_store == of_file, "{task} {which}");
+        }
+        for model in ["tuned", "both"] {
+            report(&format!("verify --json {model} --data=photos"), "done");
+        }
+
+        let file = fs::read(folder.join("both")).unwrap();
+        let mut metadata = SafeTensors::read_metadata(&file).unwrap().1.metadata().clone().unwrap();
+        let spec: Value = serde_json::from_str(&metadata["ffp2p.spec"]).unwrap();
+        metadata.insert("ffp2p.tuned.target".to_owned(), target_in(&spec).unwrap().to_string());
+        let tensors = SafeTensors::deserialize(&file).unwrap().tensors();
+        fs::write(folder.join("changed"), safetensors::serialize(tensors, Some(metadata)).unwrap())
+            .unwrap();
+        assert!(run(folder, "first", "inspect changed").err.contains("calibration"), "{task}");
+    }
+}
+
+/// The calibrated target, wherever a spec has it.
+fn target_in(spec: &Value) -> Option<&Value> {
+    let is_target = spec["number"].is_object() || spec["labels"].is_object();
+    if is_target { Some(spec) } else { spec.as_object()?.values().find_map(target_in) }
+}
+
+#[test]
+fn an_ensemble_with_earlier_defaults_keeps_its_tensors_and_says_what_it_lacks() {
+    let folder = write_listed_photos();
+    let folder = folder.path();
+    let line = format!("{TUNE_LISTED} --target=tone --task=regression --defaults=0.7 --out=both");
+    last(&run(folder, "first", &line), "done");
+    let file = fs::read(folder.join("both")).unwrap();
+    assert!(SafeTensors::deserialize(&file).unwrap().tensor("quick.calibrations").is_err());
+    let Outcome { code, err, .. } = run(folder, "first", "export both --which=tuned --out=tuned");
+    assert!(code == 0 && err.contains("export --run"), "{err}");
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn the_score_of_many_photos_and_labels_is_that_of_the_answers() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    copy_tiny_network(folder);
+    fs::create_dir(folder.join("photos")).unwrap();
+    let mut stream = Key::new(1, Purpose::Data).stream();
+    let mut list = "file,tags\n".to_owned();
+    for number in 0..3000 {
+        let tone = stream.below(150);
+        let pixels = Vec::from_iter((0..32 * 32).map(|_| (tone + stream.below(60)) as u8));
+        fs::write(folder.join(format!("photos/{number}.png")), grey_png(32, &pixels)).unwrap();
+        // Each photo has more labels than a record of only the likeliest would keep.
+        let tags = (0..1000).filter(|tag| (tag + tone + stream.below(30)) % 1000 < 800);
+        list += &format!(
+            "{number}.png,{}\n",
+            Vec::from_iter(tags.map(|tag| format!("t{tag}"))).join("|")
+        );
+    }
+    fs::write(folder.join("photos/labels.csv"), list).unwrap();
+
+    let line = format!(
+        "{TUNE_LISTED} --target=tags --task=multilabel --test-share=0.5 --epochs=2 --out=both"
+    );
+    let trained = last(&run(folder, "first", &line), "final-metrics");
+    let evaluated =
+        last(&run(folder, "first", "eval --json both --data=photos --test-share=0.5"), "eval");
+    assert!(trained["test"]["metrics"]["micro_f1"].as_f64() > Some(0.97), "{trained}");
+    assert_eq!(trained["test"]["metrics"], evaluated["metrics"]);
 }
 
 /// The file stays valid.

@@ -307,6 +307,12 @@ pub struct Baseline {
     /// If set, the result is a weighted mean of both models, and not one of them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_averaged: bool,
+    /// If set, the file of such a mean has each member's own interval or threshold, and its hash covers them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_calibrations: bool,
+    /// If set, the quick model's file has all its outputs for the test photos, and not only the largest.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub records_all: bool,
 }
 
 impl Baseline {

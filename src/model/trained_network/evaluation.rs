@@ -153,7 +153,8 @@ impl Model {
             progress(done * before / of.max(1), total);
             Ok(())
         };
-        let quick = match self.quick_member() {
+        let member = self.quick_member();
+        let quick = match &member {
             Some(quick) => Some((
                 quick.answer_test_photos(env, &self.spec, data, &mut watch).map_err(lacking)?,
                 quick.percent(),
@@ -166,7 +167,7 @@ impl Model {
             done(
                 &samples,
                 answers,
-                quick.as_ref().map(|(recorded, percent)| (recorded.rows(&samples), *percent)),
+                quick.as_ref().map(|(outputs, percent)| (outputs.rows(env, &samples), *percent)),
             );
             answered += samples.len();
             progress(answered, total);

@@ -1,6 +1,6 @@
 //! A model that is an ensemble: a tuned model, which carries a quick one.
 //!
-//! Rule: its spec is that of the tuning. Its file and its hash have the tensors of both.
+//! Rule: its spec is that of the tuning. Its file and its hash have the tensors and the calibrations of both.
 
 use std::collections::HashMap;
 
@@ -9,16 +9,13 @@ use ndarray::Array2;
 use super::Model;
 use crate::{
     backbone::{Backbone, FeaturesError, extract_test},
-    data::{BackboneId, Data, Frame, Images, TryWatch, rescaled},
+    data::{BackboneId, Data, Frame, Images, StoredRows, TryWatch, rescaled},
     env::Env,
-    ff::{Fidelity, Inline, Member, Network, Tensor, TensorView, Workers},
-    model::{
-        scoring::blocks,
-        tuning::{
-            comparison::Which,
-            quick_file::{RecordedProbabilities, recorded_for_test},
-            weight::weighted_mean,
-        },
+    ff::{Fidelity, Inline, Member, Network, Target, Tensor, TensorView, Workers},
+    model::tuning::{
+        comparison::Which,
+        quick_file::{RecordedProbabilities, recorded_for_test},
+        weight::weighted_mean,
     },
     spec::Spec,
 };
@@ -28,12 +25,35 @@ const PREFIX: &str = "quick.";
 const SPEC: &str = "ffp2p.quick.spec";
 /// A tensor, so that the hash covers it.
 const PERCENT: &str = "percent";
+const TUNED_TARGET: &str = "ffp2p.tuned.target";
+/// A tensor with the bytes of a digest of all calibrations, so that the hash covers them.
+const CALIBRATIONS: &str = "calibrations";
 
 #[derive(Debug)]
 pub(crate) struct QuickMember {
     model: Model,
     backbone: BackboneId,
     percent: u8,
+}
+
+/// The quick member's outputs for the test photos of a set.
+pub(super) enum QuickOutputs<'a> {
+    Recorded(RecordedProbabilities),
+    /// They are computed when they are asked for, because all together may not fit the memory.
+    OfFeatures(&'a Model, StoredRows),
+}
+
+impl QuickOutputs<'_> {
+    /// Photos x classes.
+    pub(super) fn rows(&self, env: &Env, photos: &[u32]) -> Array2<f32> {
+        match self {
+            Self::Recorded(recorded) => recorded.rows(photos),
+            Self::OfFeatures(model, features) => {
+                let rows = features.read(photos.iter().map(|at| *at as usize));
+                model.probabilities_in(env, &rows, &Inline)
+            }
+        }
+    }
 }
 
 impl QuickMember {
@@ -53,24 +73,17 @@ impl QuickMember {
         tuned: &Spec,
         photos: &Data,
         watch: &mut TryWatch<'_>,
-    ) -> Result<RecordedProbabilities, FeaturesError> {
+    ) -> Result<QuickOutputs<'_>, FeaturesError> {
         // The set of a run has only small photos, but the run has recorded these answers.
         if photos.unresized().is_none()
             && photos.has_id(&tuned.data)
             && let Some(recorded) = recorded_for_test(env, tuned)
         {
-            return Ok(recorded);
+            return Ok(QuickOutputs::Recorded(recorded));
         }
         let features =
             extract_test(env, photos.unresized().unwrap_or(photos), &self.backbone, watch)?;
-        let network = &self.model.spec.network;
-        let count = photos.test_split().count();
-        let mut all = RecordedProbabilities::new(count, network.classes);
-        for block in blocks(network, count) {
-            let rows = features.read(block.iter().map(|at| *at as usize));
-            all.extend(&self.model.probabilities_in(env, &rows, &Inline));
-        }
-        Ok(all)
+        Ok(QuickOutputs::OfFeatures(&self.model, features))
     }
 
     /// The answers for square photos of another `side` than the quick member's.
@@ -95,16 +108,32 @@ impl Model {
         self.network.second_member().is_some()
     }
 
-    /// `None` if the two do not belong together. Either may come from an untrusted file.
-    pub(crate) fn with_quick_member(mut self, quick: Self, percent: u8) -> Option<Self> {
+    /// `tuned_target` is calibrated for the tuned member alone. `None` if the parts do not belong together: any may come
+    /// from an untrusted file.
+    pub(super) fn with_quick_member(
+        mut self,
+        quick: Self,
+        percent: u8,
+        tuned_target: Option<Target>,
+    ) -> Option<Self> {
         let fits = quick.spec.form.backbone() == Some(&self.spec.baseline()?.backbone)
             && self.spec.frozen_weights().is_some()
             && quick.spec.network.classes == self.spec.network.classes
             && quick.spec.target().uncalibrated() == self.spec.target().uncalibrated()
+            && tuned_target.is_some() == self.spec.baseline()?.keeps_calibrations
+            && tuned_target.as_ref().is_none_or(|target| self.can_have_target(target))
             && (1..100).contains(&percent);
-        let member = Member::new(quick.network, percent, quick.spec.canonical());
+        let mut member = Member::new(quick.network, percent, quick.spec.canonical());
+        member.first_target = tuned_target;
         self.network.set_second_member(Some(member));
         fits.then_some(self)
+    }
+
+    /// Whether an untrusted target is a sound calibration of the model's own.
+    fn can_have_target(&self, target: &Target) -> bool {
+        let mut spec = self.spec.clone();
+        spec.set_target(target.clone());
+        target.uncalibrated() == self.spec.target().uncalibrated() && spec.network.check().is_ok()
     }
 
     /// Adds the quick member that a file has, if any. `None` if that is invalid.
@@ -124,7 +153,30 @@ impl Model {
         let [percent] = tensors.iter().find(|tensor| tensor.name == PERCENT)?.data[..] else {
             return None;
         };
-        self.with_quick_member(Self::finished(spec, network), percent as u8)
+        let tuned_target = metadata.get(TUNED_TARGET).map(|text| serde_json::from_str(text));
+        let quick = Self::finished(spec, network);
+        let model = self.with_quick_member(quick, percent as u8, tuned_target.transpose().ok()?)?;
+
+        let digest = tensors.iter().find(|tensor| tensor.name == CALIBRATIONS);
+        (digest == model.calibration_digest().as_ref()).then_some(model)
+    }
+
+    fn tuned_target(&self) -> Option<&Target> {
+        self.network.second_member()?.first_target.as_ref()
+    }
+
+    /// Whether it is an ensemble whose file has not kept the interval or threshold of its tuned member.
+    pub(crate) fn lacks_tuned_calibration(&self) -> bool {
+        self.is_ensemble() && self.spec.target().needs_validation() && self.tuned_target().is_none()
+    }
+
+    /// A digest of the calibrations of the mean and of both members, if the model has them all.
+    fn calibration_digest(&self) -> Option<Tensor> {
+        let quick = self.member_spec()?;
+        let targets = (self.tuned_target()?, self.spec.target(), quick.target());
+        let data =
+            blake3::hash(&serde_json::to_vec(&targets).ok()?).as_bytes().map(f32::from).to_vec();
+        Some(Tensor { name: CALIBRATIONS.to_owned(), shape: vec![data.len()], data })
     }
 
     pub(crate) fn finished(spec: Spec, network: Network) -> Self {
@@ -152,12 +204,11 @@ impl Model {
     pub(super) fn tuned_member(&self) -> Self {
         let mut network = self.network.clone();
         network.set_second_member(None);
-        Self {
-            spec: self.spec.clone(),
-            network,
-            provenance: self.provenance.clone(),
-            step: self.step,
+        let mut spec = self.spec.clone();
+        if let Some(target) = self.tuned_target() {
+            spec.set_target(target.clone());
         }
+        Self { spec, network, provenance: self.provenance.clone(), step: self.step }
     }
 
     /// A model that is not an ensemble is returned unchanged.
@@ -185,8 +236,9 @@ impl Model {
         let (samples, _) = data.test(1);
         let own = self.own_probabilities(env, samples, Fidelity::Precise, workers);
         let Some(quick) = self.quick_member() else { return Ok(own) };
-        let recorded = quick.answer_test_photos(env, &self.spec, data, &mut |_, _| Ok(()))?;
-        Ok(weighted_mean(own, &recorded.rows(&Vec::from_iter(0..data.shape().test)), quick.percent))
+        let outputs = quick.answer_test_photos(env, &self.spec, data, &mut |_, _| Ok(()))?;
+        let rows = outputs.rows(env, &Vec::from_iter(0..data.shape().test));
+        Ok(weighted_mean(own, &rows, quick.percent))
     }
 
     /// The specs of the model and of any quick member.
@@ -206,8 +258,13 @@ impl Model {
         self.specs().filter_map(|spec| spec.form.frame()).max_by_key(|frame| frame.side())
     }
 
-    pub(super) fn member_metadata(&self) -> Option<(&'static str, String)> {
-        Some((SPEC, String::from_utf8_lossy(&self.network.second_member()?.spec).into_owned()))
+    pub(super) fn member_metadata(&self) -> Vec<(&'static str, String)> {
+        let Some(quick) = self.network.second_member() else { return Vec::new() };
+        let mut entries = vec![(SPEC, String::from_utf8_lossy(&quick.spec).into_owned())];
+        if let Some(target) = self.tuned_target() {
+            entries.push((TUNED_TARGET, serde_json::to_string(target).unwrap_or_default()));
+        }
+        entries
     }
 
     /// The tensors of any quick member, as a file names them.
@@ -219,6 +276,7 @@ impl Model {
             shape: vec![1],
             data: vec![quick.percent.into()],
         });
+        tensors.extend(self.calibration_digest());
         for tensor in &mut tensors {
             tensor.name.insert_str(0, PREFIX);
         }

@@ -398,9 +398,9 @@ impl Model {
         let step = metadata.get("ffp2p.step").and_then(|step| step.parse().ok());
         let step = step.unwrap_or(spec.network.steps);
         let model = Self { spec, network, provenance: Vec::new(), step };
-        model
-            .with_member_of_file(&metadata, tensors)
-            .ok_or_else(|| wrong("its quick model does not fit its tuned one".to_owned()))
+        model.with_member_of_file(&metadata, tensors).ok_or_else(|| {
+            wrong("its quick model or a calibration does not fit its tuned model".to_owned())
+        })
     }
 }
 

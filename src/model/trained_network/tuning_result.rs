@@ -9,16 +9,17 @@ use super::Model;
 use crate::{
     data::{Data, label},
     env::Env,
-    ff::{Answers, Inline},
+    ff::{Answers, Inline, Tensor, model_hash},
     model::{
         error::ModelError,
         formats::write_safetensors,
+        measured::{MAX_OUTPUTS, scored_count},
         scoring::blocks,
         tuning::{
             comparison::{Comparison, Which, result_target, tuned_trial},
             quick_file::{
-                FINDINGS, LateFindings, RecordedProbabilities, TEST_ANSWERS, TEST_PROBABILITIES,
-                VALIDATION_PROBABILITIES, baseline_file, late_findings,
+                FINDINGS, LateFindings, RecordedProbabilities, TEST_ANSWERS, TEST_OUTPUTS,
+                TEST_PROBABILITIES, VALIDATION_PROBABILITIES, baseline_file, late_findings,
             },
         },
     },
@@ -43,9 +44,11 @@ impl Model {
         {
             self.network.calibrate(f32::from(fit.hundredths) / 100.0);
         }
+        let mut tuned_target = self.spec.target().clone();
         if let Some(top) = self.network.shards().last()
             && !self.spec.held_out().is_empty()
         {
+            tuned_target = result_target(env, &self.spec, top, 0);
             self.spec.set_target(result_target(env, &self.spec, top, quick_percent));
         }
         if let Some(findings) = late_findings(env, &self.spec) {
@@ -58,7 +61,9 @@ impl Model {
             return Ok(self);
         }
         let quick = Self::baseline_of(env, &self.spec)?;
-        self.with_quick_member(quick, quick_percent).ok_or(ModelError::NoQuickModel)
+        let is_kept = self.spec.baseline().is_some_and(|baseline| baseline.keeps_calibrations);
+        self.with_quick_member(quick, quick_percent, is_kept.then_some(tuned_target))
+            .ok_or(ModelError::NoQuickModel)
     }
 
     pub(crate) fn comparison(&self, env: &Env) -> Option<Comparison> {
@@ -74,16 +79,19 @@ impl Model {
     }
 
     /// A quick model's file, with its answers for the test samples of its data. The member of an ensemble has a `validation` too.
+    /// `records_all` is that of the tuning's [`Baseline`](crate::data::Baseline).
     pub(crate) fn to_baseline_file(
         &self,
         env: &Env,
         data: &Data,
         findings: Option<&LateFindings>,
         validation: Option<&RecordedProbabilities>,
+        records_all: bool,
     ) -> std::io::Result<Vec<u8>> {
         let test = data.test_split();
         let mut answers = Vec::new();
         let mut recorded = RecordedProbabilities::new(test.count(), self.spec.network.classes);
+        let mut outputs = Vec::new();
         for block in blocks(&self.spec.network, test.count()) {
             let found = self.probabilities_in(
                 env,
@@ -92,9 +100,20 @@ impl Model {
             );
             answers.extend(Answers::classes(&found));
             recorded.extend(&found);
+            if records_all && outputs.len() < MAX_OUTPUTS {
+                outputs.extend(&found);
+            }
         }
+
+        let mut tensors = self.network.tensors();
+        if records_all {
+            let shape = vec![scored_count(&self.spec, data), self.spec.network.classes];
+            outputs.truncate(shape.iter().product());
+            tensors.push(Tensor { name: TEST_OUTPUTS.to_owned(), shape, data: outputs });
+        }
+
         let answers = label::to_bytes(&answers, self.spec.network.classes);
-        let mut metadata = self.metadata(&self.hash().to_string());
+        let mut metadata = self.metadata(&model_hash(&tensors).to_string());
         metadata.insert(TEST_ANSWERS.to_owned(), STANDARD.encode(answers));
         if let Some(validation) = validation {
             metadata.insert(TEST_PROBABILITIES.to_owned(), recorded.to_text());
@@ -103,7 +122,7 @@ impl Model {
         metadata
             .extend(findings.map(|findings| (FINDINGS.to_owned(), json!(findings).to_string())));
         let mut file = Vec::new();
-        write_safetensors(&mut file, self.network.tensor_views(), &metadata)?;
+        write_safetensors(&mut file, tensors.iter().map(Tensor::view).collect(), &metadata)?;
         Ok(file)
     }
 }

@@ -3,7 +3,7 @@
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use ffp2p_proto::Hash;
-use ndarray::Array2;
+use ndarray::{Array2, ArrayView1};
 use safetensors::SafeTensors;
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +12,7 @@ use crate::{
     cache::models::{self, keep_in_memory, kept_model},
     data::{Label, label},
     env::Env,
-    ff::{Network, NetworkSpec, Target, model_hash},
+    ff::{Network, NetworkSpec, Target, floats_from_bytes, model_hash},
     model::formats::from_safetensors,
     spec::Spec,
 };
@@ -22,6 +22,8 @@ pub(in crate::model) const TEST_ANSWERS: &str = "ffp2p.test_answers";
 /// The entries with its [`RecordedProbabilities`], if the run's result is a mean of both models.
 pub(in crate::model) const TEST_PROBABILITIES: &str = "ffp2p.test_probabilities";
 pub(in crate::model) const VALIDATION_PROBABILITIES: &str = "ffp2p.validation_probabilities";
+/// The tensor with all its outputs for the first test photos, if [`TEST_PROBABILITIES`] has only the largest.
+pub(in crate::model) const TEST_OUTPUTS: &str = "recorded.test_outputs";
 /// The entry with its [`LateFindings`].
 pub(in crate::model) const FINDINGS: &str = "ffp2p.findings";
 
@@ -125,7 +127,13 @@ pub(in crate::model) fn recorded_for_test(env: &Env, spec: &Spec) -> Option<Reco
 
 fn test_in(spec: &Spec, file: &[u8]) -> Option<RecordedProbabilities> {
     let photos = answers_in(spec, file)?.len();
-    RecordedProbabilities::from_text(&entry(file, TEST_PROBABILITIES)?, photos, &spec.network)
+    let text = entry(file, TEST_PROBABILITIES)?;
+    let recorded = RecordedProbabilities::from_text(&text, photos, &spec.network)?;
+    if !spec.baseline()?.records_all {
+        return Some(recorded);
+    }
+    let tensor = SafeTensors::deserialize(file).ok()?.tensor(TEST_OUTPUTS).ok()?;
+    recorded.with_whole_rows(floats_from_bytes(tensor.data()), &spec.network)
 }
 
 /// The quick model's target, with its calibration.
@@ -175,13 +183,27 @@ pub(crate) struct RecordedProbabilities {
     /// The entries of each photo.
     kept: usize,
     entries: Vec<(Label, f32)>,
+    /// All probabilities of the first photos, row by row. They are no part of the text.
+    whole_rows: Vec<f32>,
 }
 
 impl RecordedProbabilities {
     /// An empty record for so many photos.
     pub(crate) fn new(photos: usize, classes: usize) -> Self {
         let kept = (MAX_ENTRIES / photos.max(1)).max(MIN_KEPT).min(classes);
-        Self { classes, kept, entries: Vec::new() }
+        Self { classes, kept, entries: Vec::new(), whole_rows: Vec::new() }
+    }
+
+    /// Whether a record for so many photos leaves out their smaller probabilities.
+    pub(crate) fn is_partial(photos: usize, classes: usize) -> bool {
+        Self::new(photos, classes).kept < classes
+    }
+
+    /// `None` unless these untrusted outputs are whole rows of this network.
+    fn with_whole_rows(self, whole_rows: Vec<f32>, network: &NetworkSpec) -> Option<Self> {
+        let is_sound = whole_rows.len().is_multiple_of(self.classes)
+            && whole_rows.iter().all(|output| network.target().allows_output(*output));
+        is_sound.then_some(Self { whole_rows, ..self })
     }
 
     /// Records probabilities, which have a row for each photo.
@@ -204,6 +226,10 @@ impl RecordedProbabilities {
     pub(crate) fn rows(&self, photos: &[u32]) -> Array2<f32> {
         let mut all = Array2::zeros((photos.len(), self.classes));
         for (mut row, photo) in all.rows_mut().into_iter().zip(photos) {
+            if let Some(whole) = self.whole_rows.chunks(self.classes).nth(*photo as usize) {
+                row.assign(&ArrayView1::from(whole));
+                continue;
+            }
             let entries = self.entries.chunks(self.kept).nth(*photo as usize).unwrap_or_default();
             for (class, probability) in entries {
                 row[usize::from(*class)] = *probability;
@@ -262,6 +288,23 @@ mod tests {
         assert_eq!(read(sound.clone(), 2, 3).unwrap().rows(&[0, 1]), sound);
         assert!(read(sound.clone(), 3, 2).is_none() && read(sound, 3, 3).is_none());
         assert!(read(array![[f32::NAN, 0.0]], 1, 2).is_none());
+    }
+
+    #[test]
+    fn whole_rows_restore_what_a_large_set_leaves_out() {
+        let usual = Spec::builder().build(&Data::open("digits:100+10").unwrap()).unwrap().network;
+        let network = NetworkSpec { classes: 6, ..usual };
+        let rows = array![[0.1, 0.01, 0.2, 0.3, 0.09, 0.3], [0.3, 0.3, 0.2, 0.1, 0.09, 0.01]];
+        let with = |whole_rows| {
+            let mut recorded = RecordedProbabilities::new(MAX_ENTRIES, 6);
+            recorded.extend(&rows);
+            recorded.with_whole_rows(whole_rows, &network)
+        };
+        let found = with(rows.row(0).to_vec()).unwrap().rows(&[0, 1]);
+        assert_eq!((found.row(0), found[[1, 4]], found[[1, 5]]), (rows.row(0), 0.09, 0.0));
+        assert!(with(vec![0.5; 5]).is_none() && with(vec![f32::NAN; 6]).is_none());
+        let partial = [1048, 1049].map(|photos| RecordedProbabilities::is_partial(photos, 1000));
+        assert_eq!(partial, [false, true]);
     }
 
     #[test]

@@ -17,6 +17,8 @@ pub(crate) struct Defaults {
     pub(crate) brief_text_trials: bool,
     /// The language is judged by texts from all over a table, and also by short ones.
     pub(crate) wide_language_survey: bool,
+    /// An ensemble's files keep each member's calibration, and all outputs that its score needs.
+    pub(crate) whole_ensembles: bool,
     pub(crate) photos: PhotoDefaults,
 }
 
@@ -49,6 +51,7 @@ const V06: Defaults = Defaults {
     rules: Rules::V06,
     brief_text_trials: false,
     wide_language_survey: false,
+    whole_ensembles: false,
     photos: PhotoDefaults {
         short_lora: true,
         adjust_logits: true,
@@ -72,6 +75,7 @@ const V07: Defaults = Defaults {
     rules: Rules::V07,
     brief_text_trials: true,
     wide_language_survey: true,
+    whole_ensembles: false,
     photos: PhotoDefaults {
         tuning_margin: false,
         stateless_lora: true,
@@ -85,6 +89,7 @@ const V07: Defaults = Defaults {
 
 const V08: Defaults = Defaults {
     rules: Rules::Current,
+    whole_ensembles: true,
     photos: PhotoDefaults { jpeg_features: true, ..V07.photos },
     ..V07
 };

@@ -41,7 +41,7 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     let mut network = None;
     let online;
     let model = match (&args.model, &args.store) {
-        (Some(file), _) => load_model(file)?.into_member(args.which),
+        (Some(file), _) => from_file(file, args.which)?,
         (None, Some(dir)) => from_store(dir, &args, &mut *sink)?,
         (None, None) => {
             let network = network.insert(args.network.visitor()?);
@@ -150,6 +150,17 @@ fn check_args(args: &ExportArgs) -> Result<(), CommandError> {
         }
     }
     Ok(args.run.as_deref().map_or(Ok(()), check_run)?)
+}
+
+fn from_file(file: &Path, which: Which) -> Result<Model, CommandError> {
+    let model = load_model(file)?;
+    if which == Which::Tuned && model.lacks_tuned_calibration() {
+        view::remark(&format!(
+            "this file has only the interval or threshold of both models together, so `verify` will not accept the tuned one; `ffp2p export --run {} --which tuned` gives it its own",
+            model.spec.run_id().short()
+        ));
+    }
+    Ok(model.into_member(which))
 }
 
 fn from_store(

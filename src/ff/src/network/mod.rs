@@ -205,13 +205,16 @@ pub struct Member {
     pub percent: u8,
     /// The encoded spec of its run, which says what it reads.
     pub spec: Vec<u8>,
+    /// The target of the first member, calibrated for its answers alone.
+    #[doc(hidden)]
+    pub first_target: Option<crate::Target>,
 }
 
 impl Member {
     /// A member with these fields.
     #[must_use]
     pub fn new(network: Network, percent: u8, spec: Vec<u8>) -> Self {
-        Self { network, percent, spec }
+        Self { network, percent, spec, first_target: None }
     }
 }
 

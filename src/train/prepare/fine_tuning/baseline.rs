@@ -78,8 +78,9 @@ pub(in crate::train::prepare) fn add_to(
         Err(error) => return do_without(session, error, tuning, weights),
     };
     let validation = config.averages(&quick.spec).then_some(&validation);
-    let file =
-        model.to_baseline_file(session.env, &quick.data, None, validation).map_err(not_kept)?;
+    let file = model
+        .to_baseline_file(session.env, &quick.data, None, validation, records_all(config, &quick))
+        .map_err(not_kept)?;
     let tuning = record(session, config, tuning, &quick, fold, &file, Some(trial))?;
     freeze_weights(session, tuning, weights)
 }
@@ -177,9 +178,19 @@ pub(super) fn record(
         margin,
         is_late,
         is_averaged,
+        keeps_calibrations: config.settings.resolved_defaults().whole_ensembles
+            && quick.spec.target().needs_validation(),
+        records_all: records_all(config, quick),
     };
     tuning.spec.edit(|extensions| extensions.baseline = Some(Box::new(baseline)));
     Ok(tuning)
+}
+
+/// Whether the quick model's file needs more than its usual record of the test photos.
+fn records_all(config: &RunConfig, Run { spec, data, .. }: &Run) -> bool {
+    config.settings.resolved_defaults().whole_ensembles
+        && config.averages(spec)
+        && RecordedProbabilities::is_partial(data.test_split().count(), spec.network.classes)
 }
 
 pub(super) fn not_kept(error: impl std::error::Error) -> FeaturesError {

@@ -166,7 +166,13 @@ fn quick_file(
         if baseline.is_late { Some(findings(env, tuning, trial, pool, watch)?) } else { None };
 
     let validation = baseline.is_averaged.then_some(&validation);
-    let file = model.to_baseline_file(env, &quick.data, findings.as_ref(), validation);
+    let file = model.to_baseline_file(
+        env,
+        &quick.data,
+        findings.as_ref(),
+        validation,
+        baseline.records_all,
+    );
     file.map(Bytes::from).map_err(|_| TrialError::Failed)
 }
 
