@@ -33,20 +33,33 @@ pub(super) fn check_resolution(env: &Env, request: &Request<'_>) -> Result<(), S
             None => pretrained.sides().contains(&side),
         }
     });
-    if can_read {
-        return Ok(());
-    }
-    Err(SpecArgsError::Spec(SpecError {
+    if can_read { Ok(()) } else { Err(wrong_resolution(side)) }
+}
+
+/// Refuses a `--resolution` for the features of a lone ResNet, whose side follows from the photos.
+pub(super) fn check_takes_resolution(
+    request: &Request<'_>,
+    weights: &BackboneId,
+) -> Result<(), SpecArgsError> {
+    let Some(side) = request.settings().resolution else { return Ok(()) };
+    let takes_it = weights.networks().count() > 1 || pretrained_of(weights).encoder().is_some();
+    if takes_it { Ok(()) } else { Err(wrong_resolution(side)) }
+}
+
+fn wrong_resolution(side: usize) -> SpecArgsError {
+    SpecArgsError::Spec(SpecError {
         setting: "resolution",
         value: side.to_string(),
         problem: Problem::Resolution,
-    }))
+    })
 }
 
 /// Refuses a `--features` for photos that is unknown or contradicts other settings, before the long stages.
 pub(super) fn check_features(env: &Env, request: &Request<'_>) -> Result<(), SpecArgsError> {
     let Some(asked) = request.typed_network() else { return Ok(()) };
-    backbone::resolve(env, asked, request.fallback)?;
+    if let Some(weights) = backbone::resolve(env, asked, request.fallback)? {
+        check_takes_resolution(request, &weights)?;
+    }
     if request.config.reading.image_size.is_some() {
         return Err(FeaturesError::ImageSize.into());
     }

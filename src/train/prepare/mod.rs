@@ -105,6 +105,7 @@ fn build_on_images(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Run
 
     let mut data = read_and_show(request, work)?;
     if let Some(backbone) = photos::choose_backbone(request, work, &data)? {
+        checks::check_takes_resolution(request, &backbone)?;
         photos::load(request, work, &backbone, &data, request.settings(), Stage::Train)?;
         data = work.features(&request.data.source, data, &backbone, Turn::First)?;
     }
