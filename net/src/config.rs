@@ -11,7 +11,7 @@ use crate::access::allow_list::Allowed;
 use crate::access::machine::Machine;
 use crate::access::secret::Secret;
 use crate::address::{self, Target, is_dialable};
-use crate::connection::ports::DEFAULT_PORT;
+use crate::connection::ports::{DEFAULT_PORT, claim};
 use crate::connection::static_addresses::MAX_GIVEN;
 use crate::error::StartError;
 use crate::wire::about::AboutData;
@@ -102,6 +102,18 @@ impl Config {
     /// The first setting that cannot be used; the error says what to do.
     pub fn check(&self) -> Result<(), StartError> {
         self.targets().map(drop)
+    }
+
+    /// Fails if an address of [`Listen::At`] cannot be bound now. None stays bound.
+    #[doc(hidden)]
+    pub fn check_listen(&self) -> Result<(), StartError> {
+        let Listen::At(addresses) = &self.listen else { return Ok(()) };
+        let mut claims = Vec::new();
+        for at in addresses {
+            claims.push(claim(*at).map_err(|error| StartError::listen(*at, &error))?);
+        }
+        drop(claims);
+        Ok(())
     }
 
     /// A digest of the swarm, the secret and whether there is an allow list. It tells nothing without the machine's key.

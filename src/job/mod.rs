@@ -17,6 +17,8 @@ use crate::{
 };
 
 pub use options::Job;
+#[cfg(feature = "cli")]
+pub(crate) use preparation::check_out_room;
 pub(crate) use preparation::{Mode, PreparedJob, check_out, invite_helpers};
 pub(crate) use run::prepare_with_best_weights;
 

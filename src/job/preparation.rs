@@ -88,8 +88,7 @@ impl Job {
         mode: Mode<'_>,
         sink: &mut dyn EventSink,
     ) -> Result<PreparedJob, JoinError> {
-        self.check_sharing()?;
-        self.check_format()?;
+        self.check_flags()?;
         let _working = Working::new();
 
         let store = self.store.as_deref();
@@ -140,14 +139,25 @@ impl Job {
             owner.report(sink);
         }
 
-        if mode.network().is_some() {
-            run.spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(SpecArgsError::Spec)?;
-        }
-        check_out(self.out.as_deref(), &run.spec, Which::Best)?;
+        self.check_spec(&run.spec, mode.network().is_some())?;
         if !has_children {
             report_recipe(sink, &config, &run);
         }
         Ok(PreparedJob { config, run, name, scope, ticket, announcement })
+    }
+
+    /// The refusals that need no data.
+    pub(crate) fn check_flags(&self) -> Result<(), JoinError> {
+        self.check_sharing()?;
+        self.check_format()
+    }
+
+    /// The refusals that need the size of the run.
+    pub(crate) fn check_spec(&self, spec: &Spec, is_shared: bool) -> Result<(), JoinError> {
+        if is_shared {
+            spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(SpecArgsError::Spec)?;
+        }
+        check_out(self.out.as_deref(), spec, Which::Best)
     }
 
     /// The part of [`check_out`] that needs no data.
@@ -159,7 +169,7 @@ impl Job {
     }
 
     /// Refuses `--share-photos` and `--share-texts` where there is nothing for helpers to compute.
-    pub(crate) fn check_sharing(&self) -> Result<(), JoinError> {
+    fn check_sharing(&self) -> Result<(), JoinError> {
         let is_new_model = self.config.init.is_none() && !self.config.settings.is_federated();
         if self.shares_photos && (self.config.data.is_none() || !is_new_model) {
             let text = "--share-photos is for a new model of the photos that --data names, without --init or --placement federated; on the machines that help, type only `ffp2p join`";
@@ -253,7 +263,12 @@ pub(crate) fn check_out(out: Option<&Path>, spec: &Spec, which: Which) -> Result
     FileKind::of(path)
         .check_with(spec, which == Which::Best && spec.is_averaged())
         .map_err(|error| unfit_out(path, error))?;
-    output_file::check(path, model_size(spec)).map_err(|error| {
+    check_out_room(path, model_size(spec))
+}
+
+/// Refuses an `--out` that could not take so many bytes.
+pub(crate) fn check_out_room(path: &Path, bytes: u64) -> Result<(), JoinError> {
+    output_file::check(path, bytes).map_err(|error| {
         unfit_out(
             path,
             format!("{error}; name a file in a folder that has room and can be written"),

@@ -18,6 +18,8 @@ mod writer;
 
 pub use disk::Disk;
 pub use error::{Durability, StoreError};
+#[cfg(feature = "cli")]
+pub(crate) use files::check_store;
 pub(crate) use files::{is_earlier_format, read_blob};
 pub(crate) use origin::{Origin, Untrained, other_version};
 pub(crate) use state_dir::Guard;

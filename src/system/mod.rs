@@ -7,6 +7,8 @@ pub(crate) mod folders;
 #[cfg(feature = "net")]
 pub(crate) mod naming;
 pub mod pool;
+#[cfg(feature = "cli")]
+pub(crate) mod writable;
 
 #[cfg(feature = "net")]
 use std::{

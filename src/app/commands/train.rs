@@ -1,13 +1,8 @@
 //! `ffp2p train`: trains a whole run in one process, without a network.
 
 use super::shared::{
-    checks::{check_ending, thread_count},
-    dry_run,
-    error::CommandError,
-    event_sinks::event_sinks,
-    job::command_job,
-    run_notes::RunNotes,
-    signals::Signals,
+    checks::thread_count, dry_run, error::CommandError, event_sinks::event_sinks, job::command_job,
+    run_notes::RunNotes, signals::Signals, start_checks::check_alone,
 };
 use crate::{
     app::{awake::Awake, cli::TrainArgs},
@@ -18,15 +13,17 @@ use crate::{
 pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     let env = Env::process();
     let threads = thread_count(args.threads, 1)?;
-    args.output.out.as_deref().map_or(Ok(()), check_ending)?;
     let job = Job {
         time: args.time.limit,
         store: args.store.clone(),
         ..command_job(args.spec.read()?).threads(threads).with_out(args.output.out.clone())
     };
+    check_alone(&job, &args.output)?;
     if args.output.dry_run {
-        return dry_run::run(&job, &args.output, job.budget(env, true));
+        let budget = job.budget(env, true);
+        return dry_run::run(&job, &args.output, budget, |spec| Ok(job.check_spec(spec, false)?));
     }
+
     let signals = Signals::listen()?;
     let mut sink = event_sinks(
         args.output.view(),

@@ -58,6 +58,11 @@ impl Logged {
         Ok(Self::unbounded(sink, Some(file)))
     }
 
+    /// Fails as [`Logged::to_file`] would, and changes nothing.
+    pub(crate) fn check_file(path: &Path) -> Result<(), DashboardError> {
+        check_new_log(path).map_err(|source| DashboardError::Log { path: path.to_owned(), source })
+    }
+
     /// Appends to the log at `path`, and forwards nothing.
     pub(crate) fn appending(path: &Path) -> Result<Self, DashboardError> {
         let failed = |source| DashboardError::Log { path: path.to_owned(), source };
@@ -198,6 +203,25 @@ fn open_for_append(path: &Path) -> io::Result<OpenLog> {
         file.write_all(b"\n")?;
     }
     Ok(OpenLog { file, lock, len, end })
+}
+
+/// Fails as [`new_log`] would.
+fn check_new_log(path: &Path) -> io::Result<()> {
+    match fs::metadata(path) {
+        Ok(file) if file.is_file() && file.len() > 0 => {
+            output_file::check(&output_file::backup_name(path)?, 0)
+        }
+        Ok(file) if file.is_file() || file.is_dir() => {
+            File::options().write(true).open(path).map(drop)
+        }
+        // Opening a pipe would wait for its reader, and closing it would end that.
+        Ok(_) => Ok(()),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        Err(_) => match fs::read_link(path) {
+            Ok(target) => check_new_log(&atomic_file::folder_of(path).join(target)),
+            Err(_) => output_file::check(path, 0),
+        },
+    }
 }
 
 /// Creates a log. An existing one is renamed first.

@@ -32,15 +32,30 @@ use crate::{
     text::shown_path,
 };
 
+const IDENTITY: &str = "identity";
+
 /// The identity of this machine, kept in the user's home.
 pub(crate) fn machine_identity() -> Result<Machine, JoinError> {
-    let Ok(path) = home_state().map(|folder| own_file(&folder, "identity")) else {
+    let Ok(path) = home_state().map(|folder| own_file(&folder, IDENTITY)) else {
         return Ok(Machine::new());
     };
-    match Machine::open(&path) {
+    open_identity(&path)
+}
+
+/// Refuses an identity that cannot be used, and makes none.
+#[cfg(feature = "cli")]
+pub(crate) fn check_identity() -> Result<(), JoinError> {
+    match home_state().map(|folder| folder.join(IDENTITY)) {
+        Ok(path) if path.exists() => open_identity(&path).map(drop),
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
+fn open_identity(path: &Path) -> Result<Machine, JoinError> {
+    match Machine::open(path) {
         Ok(machine) => Ok(machine),
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-            Err(JoinError::Input(format!("{}: {error}", shown_path(&path))))
+            Err(JoinError::Input(format!("{}: {error}", shown_path(path))))
         }
         // Without storage, the machine gets a new identity at every start.
         Err(error) => {

@@ -10,48 +10,45 @@ pub(super) use running::{HAS_SIBLINGS, SIBLING};
 use self::frontend::Terminal;
 use super::shared::{
     backbone::may_download,
-    checks::{check_ending, thread_count},
+    checks::thread_count,
     dry_run,
     error::CommandError,
-    network::protocol_config,
     signals::Signals,
+    start_checks::{CheckedNode, check_nodes},
 };
 use crate::{
     app::{awake::stay_awake_while_busy, cli::JoinArgs},
     env::Env,
-    job::session::{Session, SessionOptions},
-    node::{Network, NodeError},
+    job::{
+        Job,
+        session::{Session, SessionOptions},
+    },
+    node::{Network, joining::network::check_identity},
     system::private_seed,
     train::{config::RunConfig, prepare::budget::Budget},
 };
 
 pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
     let node = &args.node;
-    if node.output.dry_run {
-        return run_dry(args);
-    }
-    if let Some(out) = &node.output.out {
-        check_ending(out)?;
-    }
-
-    let signals = Signals::listen_as_node()?;
+    // A dry run is no node that `ffp2p pause` could reach.
+    let signals = if node.output.dry_run { None } else { Some(Signals::listen_as_node()?) };
     let threads = thread_count(node.threads, 1)?;
-    let mut network = Network { limit_mbit: args.limit_mbit, ..node.network.node()? };
+    let given = node.spec.clone().read()?;
+    let job = args.job(&given);
+    let CheckedNode { network, protocol, .. } = check_nodes(&job, node, node.store.as_slice())?;
+    let Some(signals) = signals else { return run_dry(&args, &job.threads(threads)) };
+
+    let mut network = Network { limit_mbit: args.limit_mbit, ..node.network.settle(network)? };
     network.name = node.node_name.clone().unwrap_or(network.name);
-    network.check().map_err(NodeError::from)?;
-    let config = Config {
-        exit_when_done: args.exit_when_done,
-        audit_seed: private_seed(),
-        ..protocol_config(&node.keep)?
-    };
+    let config =
+        Config { exit_when_done: args.exit_when_done, audit_seed: private_seed(), ..protocol };
     if args.stop_on_eof {
         signals.stop_on_eof();
     }
-    let given = node.spec.clone().read()?;
     let site = node.output.site(false)?;
 
     let options = SessionOptions {
-        job: args.job(&given),
+        job,
         run: args.run.clone(),
         waits: args.wait,
         helps_all_day: helps_all_day(&args, &given),
@@ -79,17 +76,15 @@ fn helps_all_day(args: &JoinArgs, given: &RunConfig) -> bool {
     !names_a_run && args.node.output.out.is_none() && !args.exit_when_done && !args.leave_on_eof
 }
 
-fn run_dry(args: JoinArgs) -> Result<(), CommandError> {
-    let given = args.node.spec.clone().read()?;
-    if given.data.is_none() && !args.new {
+fn run_dry(args: &JoinArgs, job: &Job) -> Result<(), CommandError> {
+    if job.config.data.is_none() && !args.new {
         let text = "--dry-run does not look for runs on the network; name your data with --data";
         return Err(CommandError::Usage(text.to_owned()));
     }
 
     let env = Env::process();
-    let job = args.job(&given).threads(thread_count(args.node.threads, 1)?);
-    job.check_sharing()?;
+    check_identity()?;
     let previews_rooms = job.shares_features(env);
     let budget = job.budget(env, false).map(|budget| Budget { previews_rooms, ..budget });
-    dry_run::run(&job, &args.node.output, budget)
+    dry_run::run(job, &args.node.output, budget, |spec| dry_run::check_for_node(job, spec))
 }

@@ -50,7 +50,6 @@ pub(super) async fn choose(
     sink: &mut dyn EventSink,
 ) -> Result<Target, CommandError> {
     let JoinArgs { ref node, ref run, wait, new, .. } = *args;
-    args.job(given).check_sharing()?;
     let reads_as_usual =
         given.reading == Reading::default() || given.data.is_some() || run.is_some();
     let is_plain = reads_as_usual

@@ -1,4 +1,4 @@
-//! Access control: the secret, the allow list and this machine's identity.
+//! Access control: the secret and the allow list.
 //!
 //! Rule: a secret never appears on a command line, which other users can read. It comes from a prompt, a file or the
 //! environment.
@@ -17,10 +17,7 @@ use super::error::CommandError;
 use crate::{
     app::{child_process::SECRET_VARIABLE, cli::NetworkArgs},
     env::Env,
-    node::{
-        JoinError,
-        joining::network::{is_restricted, machine_identity},
-    },
+    node::{JoinError, joining::network::is_restricted},
     store::{Disk, Guard},
     text::shown_path,
 };
@@ -59,7 +56,7 @@ impl NetworkArgs {
         }
     }
 
-    /// Adds the secret, the list and the identity to a node's settings.
+    /// Adds the secret and the list to a node's settings.
     pub(crate) fn with_access(
         &self,
         secret: Option<&str>,
@@ -67,7 +64,7 @@ impl NetworkArgs {
     ) -> Result<Config, CommandError> {
         let secret = secret.map(derive).transpose()?;
         let allowed = self.allow.as_deref().map(read_allowed).transpose()?;
-        Ok(Config { secret, allowed, machine: machine_identity()?, ..config })
+        Ok(Config { secret, allowed, ..config })
     }
 }
 

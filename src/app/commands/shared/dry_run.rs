@@ -1,6 +1,6 @@
 //! `--dry-run` of `train`, `join` and `up`: prints how the data are read, and what the run would take.
 
-use super::{checks::check_ending, error::CommandError};
+use super::error::CommandError;
 use crate::{
     app::{
         cli::OutputArgs,
@@ -14,8 +14,9 @@ use crate::{
         report_parts::{ClassSize, ColumnUse, Download, DryRun},
         reports::Report,
     },
-    job::{Job, check_out},
-    model::Which,
+    job::Job,
+    node::{JoinError, joining::loading::check_memory},
+    spec::Spec,
     text::{duration, megabytes, shown, thousands},
     train::prepare::{budget::Budget, dry_run::dry_run},
 };
@@ -23,27 +24,35 @@ use crate::{
 /// The width of the labels, in a pipe.
 const WIDTH: usize = 10;
 
+/// `check` refuses a spec of the run's size, as the command would.
 pub(crate) fn run(
     job: &Job,
     output: &OutputArgs,
     budget: Option<Budget>,
+    check: impl FnOnce(&Spec) -> Result<(), CommandError>,
 ) -> Result<(), CommandError> {
-    let out = output.out.as_deref();
-    out.map_or(Ok(()), check_ending)?;
     let view = if output.json { Box::new(|_: &Event| ()) } else { output.view() };
     let (report, spec) = dry_run(
         Env::process(),
         job.config.clone(),
         budget,
         &mut JobProgress::new(view).after_a_second(),
-    )?;
-    spec.map_or(Ok(()), |spec| check_out(out, &spec, Which::Best))?;
+    )
+    .map_err(JoinError::from)?;
+    spec.as_ref().map_or(Ok(()), check)?;
+
     if output.json {
         line(&Report::DryRun(report).to_json());
     } else {
         print(&report);
     }
     Ok(())
+}
+
+/// What a node refuses once its run is known.
+pub(crate) fn check_for_node(job: &Job, spec: &Spec) -> Result<(), CommandError> {
+    job.check_spec(spec, true)?;
+    Ok(check_memory(spec, 0)?)
 }
 
 /// One item a line, and the label beside the first.

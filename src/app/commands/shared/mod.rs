@@ -11,3 +11,4 @@ pub(crate) mod kernel;
 pub(crate) mod network;
 pub(crate) mod run_notes;
 pub(crate) mod signals;
+pub(super) mod start_checks;

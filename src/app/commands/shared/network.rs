@@ -1,14 +1,19 @@
 //! The configuration of the network and of its protocol, from flags.
 
-use std::{net::SocketAddr, ops::RangeInclusive, path::PathBuf};
+use std::{
+    io,
+    net::SocketAddr,
+    ops::RangeInclusive,
+    path::{Path, PathBuf},
+};
 
 use ffp2p_net::{Config, DEFAULT_PORT, Listen};
 
 use super::error::CommandError;
 use crate::{
     app::cli::{KeepArgs, NetworkArgs},
-    node::joining::network::{as_visitor, prepare_folder, usual_folder},
-    system::naming::host_name,
+    node::joining::network::{as_visitor, machine_identity, prepare_folder, usual_folder},
+    system::{naming::host_name, writable::check_folder},
 };
 
 impl NetworkArgs {
@@ -24,16 +29,17 @@ impl NetworkArgs {
         addresses.collect()
     }
 
-    /// A named folder must be usable.
-    pub(crate) fn rendezvous(&self) -> Result<Option<PathBuf>, CommandError> {
+    /// Creates the folder. A named one must be usable.
+    fn rendezvous(&self) -> Result<Option<PathBuf>, CommandError> {
         let Some(folder) = &self.rendezvous else { return Ok(usual_folder()) };
-        prepare_folder(folder).map_err(|error| {
-            let folder = folder.display();
-            CommandError::Usage(format!(
-                "--rendezvous {folder}: {error}; name a folder you can write to"
-            ))
-        })?;
+        prepare_folder(folder).map_err(|error| unfit_rendezvous(folder, &error))?;
         Ok(Some(folder.clone()))
+    }
+
+    /// Refuses a named folder that could not be used, and creates none.
+    pub(super) fn check_rendezvous(&self) -> Result<(), CommandError> {
+        let Some(folder) = &self.rendezvous else { return Ok(()) };
+        check_folder(folder).map_err(|error| unfit_rendezvous(folder, &error))
     }
 
     pub(crate) fn visitor(&self) -> Result<Config, CommandError> {
@@ -41,11 +47,16 @@ impl NetworkArgs {
     }
 
     pub(crate) fn node(&self) -> Result<Config, CommandError> {
-        self.node_with(self.secret()?.as_deref())
+        self.settle(self.draft(self.secret()?.as_deref())?)
     }
 
-    /// As [`Self::node`], with a secret that has been read already.
-    pub(crate) fn node_with(&self, secret: Option<&str>) -> Result<Config, CommandError> {
+    /// Adds the rendezvous folder and this machine's identity to a [draft](Self::draft). It creates them if need be.
+    pub(crate) fn settle(&self, draft: Config) -> Result<Config, CommandError> {
+        Ok(Config { rendezvous: self.rendezvous()?, machine: machine_identity()?, ..draft })
+    }
+
+    /// The settings for which nothing is created.
+    pub(super) fn draft(&self, secret: Option<&str>) -> Result<Config, CommandError> {
         let at = self.listen()?;
         self.with_access(
             secret,
@@ -61,12 +72,16 @@ impl NetworkArgs {
                 },
                 peers: self.peer.clone(),
                 mdns: !self.no_mdns,
-                rendezvous: self.rendezvous()?,
                 remembered: None,
                 ..Config::default()
             },
         )
     }
+}
+
+fn unfit_rendezvous(folder: &Path, error: &io::Error) -> CommandError {
+    let folder = folder.display();
+    CommandError::Usage(format!("--rendezvous {folder}: {error}; name a folder you can write to"))
 }
 
 /// Valid values of `--silence`, in seconds. The minimum covers a few heartbeats.

@@ -12,27 +12,27 @@ use std::{
 use ffp2p_files::output_file;
 
 use super::shared::{
-    checks::{check_ending, thread_count},
+    checks::thread_count,
     dry_run,
     error::CommandError,
     event_sinks::event_sinks,
-    network::protocol_config,
     run_notes::RunNotes,
     signals::Signals,
+    start_checks::{CheckedNode, check_nodes},
 };
 use crate::{
     app::{
-        cli::UpArgs,
+        cli::{NodeArgs, UpArgs},
         dashboard::Site,
         view::layout::{self, StatusLine},
     },
     env::Env,
     events::{EventSink, notes::note},
-    job::{Mode, PreparedJob, check_out},
+    job::{Job, Mode, PreparedJob, check_out},
     model::{Model, Which},
     node::{
         Control,
-        joining::network::{machine_identity, runtime},
+        joining::network::{check_identity, machine_identity, runtime},
     },
     spec::{Placement, Spec},
     store::kept::catalogue::Catalogue,
@@ -47,7 +47,7 @@ use crate::{
     },
 };
 use event_merger::EventMerger;
-use nodes::{Launch, Nodes, Output};
+use nodes::{Launch, Nodes, Output, store_of};
 
 const MAX_NODES: usize = 64;
 
@@ -65,25 +65,20 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     args.threads = Some(thread_count(args.threads, nodes)?);
     // A wrong spec is reported once, here, not by every node.
     let job = args.job(args.spec.clone().read()?);
-    if args.output.dry_run {
-        return dry_run::run(&job, &args.output, job.budget(env, false));
-    }
+    let signals = if args.output.dry_run { None } else { Some(Signals::listen()?) };
+    let stores = Vec::from_iter((0..nodes).filter_map(|number| store_of(&args, number)));
+    let CheckedNode { secret, network, .. } = check_nodes(&job, &args, &stores)?;
+    let Some(signals) = signals else { return run_dry(&args, &job) };
 
-    let signals = Signals::listen()?;
+    let network = args.network.settle(network)?;
     // Chosen once, so that a problem with it is reported once.
-    args.network.rendezvous = args.network.rendezvous()?;
-    let secret = args.network.secret()?;
-    protocol_config(&args.keep)?;
-    if let Some(out) = &args.output.out {
-        check_ending(out)?;
-    }
+    args.network.rendezvous.clone_from(&network.rendezvous);
     let site = args.output.site(true)?;
     let mut sink =
         event_sinks(args.output.view(), &args.output, site.clone(), args.store.is_none())?;
     sink.expect_nodes();
 
     let runtime = runtime()?;
-    let network = args.network.node_with(secret.as_deref())?;
     sink.expect_within(job.time);
     // The ticket holds the run's place until the nodes have recorded it.
     let PreparedJob { config: given, run, scope, announcement, ticket: _ticket, .. } =
@@ -134,6 +129,14 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     Ok(())
 }
 
+fn run_dry(args: &NodeArgs, job: &Job) -> Result<(), CommandError> {
+    check_identity()?;
+    dry_run::run(job, &args.output, job.budget(Env::process(), false), |spec| {
+        dry_run::check_for_node(job, spec)?;
+        if job.out.is_none() { check_default_out(spec) } else { Ok(()) }
+    })
+}
+
 /// The flags that make each node choose this run.
 fn node_flags(given: &RunConfig, spec: &Spec, is_apart: bool) -> Vec<String> {
     let mut flags = given.to_flags();
@@ -144,10 +147,15 @@ fn node_flags(given: &RunConfig, spec: &Spec, is_apart: bool) -> Vec<String> {
     flags
 }
 
-/// Prepares the file for the model if `--out` is missing. The user did not name it, so a failure is not a usage error.
-fn default_out(spec: &Spec, sink: &mut dyn EventSink) -> Result<PathBuf, CommandError> {
+/// The user did not name the default file, so a failure is not a usage error.
+fn check_default_out(spec: &Spec) -> Result<(), CommandError> {
     check_out(Some(Path::new(DEFAULT_OUT)), spec, Which::Best)
-        .map_err(|error| CommandError::Failed(error.to_string()))?;
+        .map_err(|error| CommandError::Failed(error.to_string()))
+}
+
+/// Prepares the file for the model if `--out` is missing.
+fn default_out(spec: &Spec, sink: &mut dyn EventSink) -> Result<PathBuf, CommandError> {
+    check_default_out(spec)?;
     back_up_other_model(spec, sink).map_err(|error| {
         CommandError::Failed(format!("{DEFAULT_OUT}: {error}; name another file with --out"))
     })?;

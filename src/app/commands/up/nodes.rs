@@ -2,7 +2,7 @@
 
 use std::{
     io::{BufRead as _, BufReader, Read},
-    path::Path,
+    path::{Path, PathBuf},
     process::{Command, ExitStatus},
 };
 
@@ -124,6 +124,12 @@ fn cannot_start(error: std::io::Error) -> CommandError {
     CommandError::Failed(format!("cannot start a node: {error}"))
 }
 
+/// The `--store` of the node with this number.
+pub(super) fn store_of(args: &NodeArgs, number: usize) -> Option<PathBuf> {
+    let dir = args.store.as_ref()?;
+    Some(if dir == Path::new(NONE) { dir.clone() } else { dir.join(format!("node-{number}")) })
+}
+
 fn command(launch: &Launch<'_>, number: usize) -> Result<Command, CommandError> {
     let Launch { args, spec, secret, prepared } = launch;
     let mut command = child_process::command(&["join"]).map_err(cannot_start)?;
@@ -157,13 +163,8 @@ fn command(launch: &Launch<'_>, number: usize) -> Result<Command, CommandError> 
         command.env(SECRET_VARIABLE, secret);
     }
 
-    if let Some(dir) = &args.store {
-        let is_none = dir == Path::new(NONE);
-        command.arg("--store").arg(if is_none {
-            dir.clone()
-        } else {
-            dir.join(format!("node-{number}"))
-        });
+    if let Some(store) = store_of(args, number) {
+        command.arg("--store").arg(store);
     }
     if let Some(out) = &args.output.out {
         command.arg("--out").arg(out);
