@@ -22,7 +22,8 @@ use crate::{
 
 const PREFIX: &str = "answers-";
 
-/// A larger journal starts again empty.
+/// A larger journal starts again empty. Its bytes take disk space, and its keys take memory.
+const MAX_BYTES: u64 = 4 << 30;
 const MAX_ANSWERS: usize = 8_000_000;
 
 /// The share of audits that an answer of this machine is worth.
@@ -61,6 +62,10 @@ impl AnswerJournal {
         let key = format!("{version} {model} {} {}", fidelity_key(fidelity), Rounding::measured());
         let folder = JournalFolder::new(env, PREFIX, key.as_bytes())?;
         folder.claim(env)?;
+        let files = ANSWER_JOURNAL.into_iter().chain(HELPER_JOURNAL);
+        let bytes: u64 =
+            files.flat_map(|name| folder.file(name).metadata()).map(|file| file.len()).sum();
+
         let this = Self {
             own: folder.journal(ANSWER_JOURNAL)?,
             of_helpers: folder.journal(HELPER_JOURNAL)?,
@@ -68,7 +73,7 @@ impl AnswerJournal {
             is_durable: true.into(),
             audit_percent: audit_percent.min(VERIFIED_PERCENT),
         };
-        if this.own.count() + this.of_helpers.count() > MAX_ANSWERS {
+        if bytes > MAX_BYTES || this.own.count() + this.of_helpers.count() > MAX_ANSWERS {
             this.clear(&this.own, ANSWER_JOURNAL)?;
             this.forget_helpers()?;
         }
@@ -136,6 +141,22 @@ impl AnswerJournal {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[cfg(unix)]
+    #[test]
+    fn a_journal_of_too_many_bytes_starts_again() {
+        let cache = tempfile::tempdir().unwrap();
+        let env = Env::for_job(None, Some(cache.path()), &Default::default());
+        let open = || AnswerJournal::open(&env, Hash([1; 32]), Fidelity::Precise, 0).unwrap();
+        let journal = open();
+        journal.add_own(&[2; 32], b"answer");
+        assert_eq!(open().get(&[2; 32]).unwrap(), b"answer");
+
+        // The file is sparse.
+        let records = open_private_file(&journal.folder.unwrap().file(ANSWER_JOURNAL[1])).unwrap();
+        records.set_len(MAX_BYTES).unwrap();
+        assert_eq!((open().get(&[2; 32]), records.metadata().unwrap().len()), (None, 0));
+    }
 
     #[test]
     fn fidelities_keep_their_keys() {

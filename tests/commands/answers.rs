@@ -153,3 +153,56 @@ fn text_files_are_learnt_added_to_a_project_and_answered_in_one_table() {
     let lines = lines_of(folder, "all.csv");
     assert!(lines.len() == 16 && lines[2].starts_with("gone.txt,,,,"), "{lines:?}");
 }
+
+#[test]
+fn a_new_sorted_folder_takes_the_table_and_photos_without_a_name() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    write_many_photos(folder, 20);
+    output(folder, "train --data=pets --image-size=8 --epochs=1 --batch-size=4 --out=model");
+    fs::copy(folder.join("pets/dog/1.png"), folder.join("scan")).unwrap();
+    let line = "predict model - scan --sort=new/sorted --out=new/sorted/a.csv";
+    let mut piped = on(folder, "desk", &Vec::from_iter(line.split(' ')));
+    piped.stdin(fs::File::open(folder.join("pets/cat/0.png")).unwrap());
+    assert!(piped.output().unwrap().status.success());
+    assert_eq!(lines_of(folder, "new/sorted/a.csv").len(), 3);
+    let found = output(folder, "predict model new/sorted");
+    assert!(found.contains("photo.png: ") && found.contains("scan.png: "), "{found}");
+
+    for wrong in ["--sort=a --out=b/a.csv", "--sort=c.csv --out=c.csv"] {
+        assert_eq!(run(folder, &format!("predict model pets {wrong}")).code, 2, "{wrong}");
+    }
+    assert!(!folder.join("a").exists());
+}
+
+#[test]
+fn no_column_of_the_answers_repeats_a_name() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let row = |at: usize| format!("{}.5,{}\n", at % 2 * 100 + at, ["a", "b"][at % 2]);
+    let rows = String::from_iter((0..60).map(row));
+    fs::write(folder.join("old.csv"), format!("x,label\n{rows}")).unwrap();
+    output(folder, "train --data=old.csv --epochs=1 --out=model");
+    fs::write(folder.join("new.csv"), "x,prediction\n7.5,mine\n").unwrap();
+    output(folder, "predict model new.csv --out=once.csv");
+    output(folder, "predict model once.csv --out=twice.csv");
+    let header = "\u{feff}x,prediction,prediction_prediction,confidence";
+    assert_eq!(lines_of(folder, "once.csv")[0], header);
+    assert_eq!(
+        lines_of(folder, "twice.csv")[0],
+        format!("{header},prediction_prediction_prediction,prediction_confidence")
+    );
+}
+
+#[test]
+fn a_resolution_for_a_resnet_is_refused_before_any_stage() {
+    let folder = backbone_and_photos();
+    for features in ["net.safetensors", "resnet18"] {
+        let line = format!("train --json --data=pets --features={features} --resolution=128");
+        let Outcome { code, out, err } = run(folder.path(), &line);
+        assert!(
+            code == 2 && err.contains("resolution") && !out.contains("\"stage\""),
+            "{out}{err}"
+        );
+    }
+}

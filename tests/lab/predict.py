@@ -3,10 +3,13 @@
     predict.py PROGRAM room MODEL PHOTOS --weights DIR --shares 0.5,0.25 [--mbit 3] [--alone SECONDS]
     predict.py PROGRAM rival MODEL PHOTOS --weights DIR [--threads 1]
     predict.py PROGRAM scale
+    predict.py PROGRAM labels [--counts 10000,100000]
 
 room   From Enter to the CSV, with warm helpers, on the machines of stopwatch.py.
 rival  `--fast` against `transformers`, in alternating runs, for a model on SigLIP. Its imports are not timed.
 scale  Time and memory for 20,000 and 200,000 generated photos, with a small model of pixels.
+labels Memory for small pictures and a model of 1,000 labels: with `--out`, again from the journal, and with `--json`.
+       Only a model of classes can `--sort`, so one of 1,000 classes does that. It fails beyond 500 MB.
 
 DIR is the folder `models` of a cache that has the model's network.
 """
@@ -27,6 +30,8 @@ from stopwatch import Machine, isolate
 SIGLIP = "google/siglip-base-patch16-224"
 BATCH = 8
 TURNS = 3
+LABELS = 1000
+MAX_MEGABYTES = 500
 
 
 class Usage(NamedTuple):
@@ -35,13 +40,13 @@ class Usage(NamedTuple):
     megabytes: float
 
 
-def run(options, *words) -> Usage:
+def run(options, *words, kept_cache: Path | None = None) -> Usage:
     with tempfile.TemporaryDirectory() as cache:
         if options.weights:
             Path(cache, "ffp2p").mkdir()
             Path(cache, "ffp2p/models").symlink_to(options.weights.resolve())
         began = time.monotonic()
-        process = subprocess.Popen([options.program, *words], env=os.environ | {"XDG_CACHE_HOME": cache},
+        process = subprocess.Popen([options.program, *words], env=os.environ | {"XDG_CACHE_HOME": str(kept_cache or cache)},
                                    stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         _, status, usage = os.wait4(process.pid, 0)
         if status:
@@ -116,8 +121,55 @@ def scale(options, folder: Path) -> None:
         print(f"{count} photos: {usage.seconds:.1f} s, {usage.cpu_seconds:.1f} s of CPU time, {usage.megabytes:.0f} MB")
 
 
+def write_pictures(folder: Path, count: int) -> list[str]:
+    noise = random.Random(count)
+    names = [f"{at // 1000}/{at}.pgm" for at in range(count)]
+    for name in names:
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_bytes(b"P5 16 16 255\n" + noise.randbytes(16 * 16))
+    return names
+
+
+def train_on_tags(options, folder: Path, task: str, tags_each: int) -> Path:
+    pictures = folder / task
+    with_tags = [[name, ";".join(f"tag{(at + 37 * more) % LABELS}" for more in range(tags_each))]
+                 for at, name in enumerate(write_pictures(pictures, 5 * LABELS))]
+    with (pictures / "labels.csv").open("w", newline="") as file:
+        csv.writer(file).writerows([["file", "tags"], *with_tags])
+    model = folder / f"{task}.safetensors"
+    run(options, "train", "--data", pictures, "--target=tags", f"--task={task}", "--features=none", "--image-size=16",
+        "--layers=256,32", "--epochs=1", "--store=none", "--out", model)
+    return model
+
+
+def labels(options, folder: Path) -> None:
+    of_labels = train_on_tags(options, folder, "multilabel", 4)
+    of_classes = train_on_tags(options, folder, "classification", 1)
+    most = 0.0
+    for count in map(int, options.counts.split(",")):
+        with tempfile.TemporaryDirectory(dir=folder) as name:
+            work = Path(name)
+            write_pictures(work / "pictures", count)
+            out = work / "answers.csv"
+            for case, model, flags, cache in [
+                ("--out", of_labels, [], work / "cache"),
+                ("--out from the journal", of_labels, [], work / "cache"),
+                ("--out --json", of_labels, ["--json"], work / "cache"),
+                ("--out --sort --top 256", of_classes, ["--sort", work / "sorted", "--top=256"], None),
+            ]:
+                out.unlink(missing_ok=True)
+                usage = run(options, "predict", model, work / "pictures", "--out", out, *flags, kept_cache=cache)
+                with out.open() as file:
+                    if sum(1 for _ in file) != count + 1:
+                        raise SystemExit(f"{case} has lost rows")
+                print(f"{count} pictures, {case}: {usage.megabytes:.0f} MB, {usage.seconds:.1f} s", flush=True)
+                most = max(most, usage.megabytes)
+    if most > MAX_MEGABYTES:
+        raise SystemExit(f"{most:.0f} MB are more than {MAX_MEGABYTES}")
+
+
 def main() -> None:
-    benchmarks = {"room": room, "rival": rival, "scale": scale}
+    benchmarks = {"room": room, "rival": rival, "scale": scale, "labels": labels}
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("program")
     parser.add_argument("benchmark", choices=benchmarks)
@@ -127,6 +179,7 @@ def main() -> None:
     parser.add_argument("--shares")
     parser.add_argument("--mbit", type=float)
     parser.add_argument("--alone", type=float, help="the CPU time of one machine, from an earlier run")
+    parser.add_argument("--counts", default="10000,100000")
     parser.add_argument("--threads", type=int, default=1)
     options = parser.parse_args()
     if options.benchmark == "room":

@@ -54,6 +54,19 @@ fn rows_are_read_by_the_names_of_their_columns() {
         predictor.rows(["size", "colour"], [vec!["", ""], vec![]]).unwrap().flatten().count(),
         2
     );
+    let odd = [["20.5", "red"], ["many", "red"], ["90000", "red"]];
+    let notes = predictor.rows(["size", "colour"], odd).unwrap().map(|row| row.unwrap().note);
+    fs::write(folder.join("odd.csv"), "size,colour\n20.5,red\nmany,red\n90000,red\n").unwrap();
+    let printed = events(&run(folder, "predict model odd.csv --json").out);
+    assert_eq!(
+        Value::from_iter(notes),
+        Value::from_iter(printed.iter().map(|row| row["note"].clone()))
+    );
+    assert_eq!(
+        Vec::from_iter(printed.iter().map(|row| row["note"].is_string())),
+        [false, true, true]
+    );
+
     let refused = Vec::from_iter(predictor.rows(["colour"], std::iter::repeat(["red"])).unwrap());
     assert!(
         matches!(&refused[..], [Err(error)] if error.to_string().contains("size")),

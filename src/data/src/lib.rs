@@ -86,6 +86,7 @@ pub use crate::{
         threads::{ParallelPass, decoding_threads},
     },
     picture::{
+        ending::missing_ending,
         photo, photo_of_side as decode_jpeg_photo, photo_pair, picture, preview, rescaled,
         shorter_side,
         tones::{Tones, Window},

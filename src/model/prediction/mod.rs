@@ -63,6 +63,9 @@ pub struct Prediction {
     pub labels: Vec<PredictedLabel>,
     /// The answer of a model of a number.
     pub number: Option<Estimate>,
+    /// Why the answer for a row or a text may be a guess, as `ffp2p predict` words it: a cell is unreadable or far outside
+    /// the training's range, or a text is empty or was cut.
+    pub note: Option<String>,
 }
 
 impl Prediction {
@@ -210,7 +213,15 @@ impl Model {
             None => Vec::from_iter(labels.iter().map(|label| label.name.as_str()))
                 .join(answer_form::LABEL_SEPARATOR),
         };
-        Prediction { label, class, probabilities, is_out_of_distribution: false, labels, number }
+        Prediction {
+            label,
+            class,
+            probabilities,
+            is_out_of_distribution: false,
+            labels,
+            number,
+            note: None,
+        }
     }
 }
 

@@ -142,6 +142,7 @@ impl Predictor {
     /// The answer of each row. Every 1,000 rows are read like one CSV file with these `columns`, which may have any order.
     /// So name the [order of dates](Self::date_order) if it differs from the training's.
     /// If a column is missing or its dates are ambiguous, the stream ends with that error.
+    /// A row with an unreadable or outlying cell gets an answer with a [note](Prediction::note).
     ///
     /// # Errors
     /// If the model was trained on images, its network is not on this machine, or the journal cannot be opened.
@@ -204,9 +205,9 @@ fn answer_rows(
     let table = PredictionInput::from_rows(header, rows, &model.spec.form.table, hints)?;
     let mut answers = Vec::new();
     session.answer_table(&table, |_, found| {
-        answers.extend(
-            found.probabilities.rows().into_iter().map(|row| model.prediction(row.to_vec())),
-        );
+        for (row, note) in found.probabilities.rows().into_iter().zip(found.notes) {
+            answers.push(Prediction { note, ..model.prediction(row.to_vec()) });
+        }
         Ok::<_, PredictError>(())
     })?;
     Ok(answers)

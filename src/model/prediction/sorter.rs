@@ -12,9 +12,9 @@ use std::{
 
 use ffp2p_files::atomic_file;
 
-use super::Prediction;
+use super::{Prediction, bulk::STANDARD_INPUT};
 use crate::{
-    data::{ORIGINS_FILE, Spreadsheet, UNSURE_FOLDER},
+    data::{ORIGINS_FILE, Spreadsheet, UNSURE_FOLDER, missing_ending},
     model::trained_network::Model,
     system::file_names::{class_folder, file_name},
     text::folded,
@@ -60,12 +60,17 @@ fn distinct_folders(classes: &[String]) -> Vec<String> {
 /// A photo's own name, and the one that it gets if another photo has taken that.
 fn names_for(source: &Path, file: &[u8]) -> [OsString; 2] {
     let real = source.file_name().unwrap_or_default();
-    let own = match file_name(&real.to_string_lossy()) {
-        valid if valid.is_empty() => PathBuf::from("photo"),
+    let mut own = match file_name(&real.to_string_lossy()) {
+        valid if valid.is_empty() || source == STANDARD_INPUT => PathBuf::from("photo"),
         // Bytes that are no UTF-8 stay as they are.
         valid if valid == real.to_string_lossy() => real.into(),
         valid => valid.into(),
     };
+    // Without an ending, no command would find the photo in its folder.
+    if let Some(ending) = missing_ending(own.as_os_str().as_encoded_bytes(), file) {
+        own.as_mut_os_string().push(format!(".{ending}"));
+    }
+
     let mut other = own.file_stem().unwrap_or_default().to_owned();
     other.push(format!("-{}", &blake3::hash(file).to_hex()[..12]));
     other.extend(own.extension().into_iter().flat_map(|extension| [".".as_ref(), extension]));
@@ -281,6 +286,7 @@ mod tests {
             is_out_of_distribution,
             labels: Vec::new(),
             number: None,
+            note: None,
         }
     }
 
@@ -289,6 +295,17 @@ mod tests {
         let classes = ["Cat", "cat", "../up", "..", "", "_UNSURE", "nul"].map(str::to_owned);
         let expected = ["Cat", "cat_", "%2E.%2Fup", "%2E%2E", "_", "_UNSURE_", "%6Eul"];
         assert_eq!(distinct_folders(&classes), expected);
+    }
+
+    #[test]
+    fn a_photo_without_an_ending_gets_that_of_its_format() {
+        let names = ["rows.parquet/3", "-", "scan.2024", "a.jpg"]
+            .map(|source| names_for(source.as_ref(), b"GIF89a"));
+        assert_eq!(
+            names.clone().map(|[own, _]| own),
+            ["3.gif", "photo.gif", "scan.2024.gif", "a.jpg"]
+        );
+        assert!(names[0][1].to_string_lossy().ends_with(".gif"));
     }
 
     #[test]

@@ -32,16 +32,16 @@ impl Model {
         numbers: &[f64],
         texts: &[&str],
     ) -> Result<Prediction, PredictError> {
-        self.answer_texts(Env::process(), numbers, texts).map(|(prediction, _)| prediction)
+        self.answer_texts(Env::process(), numbers, texts)
     }
 
-    /// As [`Model::predict_text`], with a note if a text is empty, unreadable or was cut.
+    /// As [`Model::predict_text`], in this environment.
     pub(crate) fn answer_texts(
         &self,
         env: &Env,
         numbers: &[f64],
         texts: &[&str],
-    ) -> Result<(Prediction, Option<String>), PredictError> {
+    ) -> Result<Prediction, PredictError> {
         let inputs = &self.spec.form.table;
         let columns = Column::text_names(inputs);
         if columns.is_empty() {
@@ -62,7 +62,8 @@ impl Model {
             vec![None],
             &Pool::new(1),
         )?;
-        Ok((self.prediction(found.probabilities.row(0).to_vec()), found.notes.remove(0)))
+        let note = found.notes.remove(0);
+        Ok(Prediction { note, ..self.prediction(found.probabilities.row(0).to_vec()) })
     }
 
     pub(crate) fn answer_block(

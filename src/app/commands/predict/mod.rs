@@ -2,29 +2,27 @@
 
 mod answers;
 mod images;
+mod photo_table;
 mod progress;
 mod rows;
 mod sharing;
 mod sorting;
 mod why;
 
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::{path::Path, sync::Arc};
 
 use super::shared::{
     backbone::require_backbone_of_file,
-    checks::{load_model, thread_count},
+    checks::{check_writable, load_model, thread_count},
     error::CommandError,
 };
 use crate::{
     app::{cli::PredictArgs, view},
-    data::is_container,
+    data::{ORIGINS_FILE, is_container},
     env::{Cancelled, Env},
     model::bulk::{Inference, Session},
     spec::{Spec, name_of},
-    system::pool::Pool,
+    system::{pool::Pool, writable::is_made_with},
     text::{shown_path, thousands},
 };
 use answers::Answers;
@@ -39,11 +37,7 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     let pool = Pool::new(thread_count(args.threads, 1)?);
     let model = Arc::new(load_model(&args.model)?);
     let is_table = !model.spec.form.table.is_empty();
-    if let Some(out) = &args.out {
-        check_out(out, &args.files, is_table && !model.spec.form.has_texts()).map_err(
-            |reason| CommandError::Usage(format!("--out {}: {reason}", shown_path(out))),
-        )?;
-    }
+    check_out(&model.spec, &args)?;
     check_task(&model.spec, &args)?;
     if args.is_shared() {
         sharing::check(&model, &args)?;
@@ -60,6 +54,10 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     }
     let mut sorting =
         args.sort.as_deref().map(|out| Sorting::begin(&model, &args, out)).transpose()?;
+    if sorting.is_some() {
+        // Its folder may be that of `--out`, or have taken its name.
+        check_out(&model.spec, &args)?;
+    }
 
     let env = Env::process();
     let inference = Inference::new(env, Arc::clone(&model), args.fast)?;
@@ -137,18 +135,27 @@ fn open_journal(session: &mut Session<'_>, args: &PredictArgs) {
     }
 }
 
-fn check_out(out: &Path, files: &[PathBuf], takes_one: bool) -> Result<(), String> {
+fn check_out(spec: &Spec, args: &PredictArgs) -> Result<(), CommandError> {
+    let Some(out) = &args.out else { return Ok(()) };
+    let takes_one = !spec.form.table.is_empty() && !spec.form.has_texts();
     let own = out.extension().unwrap_or_default();
     let reason =
         if !["csv", "tsv", "txt"].into_iter().any(|ending| own.eq_ignore_ascii_case(ending)) {
             "the answers are written as CSV; name a .csv file"
-        } else if files.iter().any(|file| output_file::is_same(file, out)) {
+        } else if args.files.iter().any(|file| output_file::is_same(file, out)) {
             "this would replace the table that is read; name another file"
-        } else if takes_one && files.len() > 1 {
+        } else if takes_one && args.files.len() > 1 {
             "it holds one table; run the command once for each"
+        } else if is_made_with(out, args.sort.as_deref()) {
+            return Ok(());
+        } else if is_origins(out, args) {
+            "--sort lists the origins of its photos there; name another file"
         } else {
-            return output_file::check(out, 0)
-                .map_err(|error| format!("{error}; name another file"));
+            return check_writable("--out", out);
         };
-    Err(reason.to_owned())
+    Err(CommandError::Usage(format!("--out {}: {reason}", shown_path(out))))
+}
+
+fn is_origins(out: &Path, args: &PredictArgs) -> bool {
+    args.sort.as_ref().is_some_and(|sorted| output_file::is_same(&sorted.join(ORIGINS_FILE), out))
 }

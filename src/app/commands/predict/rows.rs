@@ -82,7 +82,7 @@ pub(super) fn answer_texts(
     let inputs = &model.spec.form.table;
     let texts = Vec::from_iter(texts.iter().map(String::as_str));
     let missing = vec![f64::NAN; Column::fields(inputs).count()];
-    let (prediction, note) = model
+    let prediction = model
         .answer_texts(Env::process(), &missing, &texts)
         .map_err(|error| CommandError::Usage(format!("--text: {error}")))?;
     let others = Column::by_source(Column::before_texts(inputs));
@@ -93,7 +93,7 @@ pub(super) fn answer_texts(
             listed_names(&others)
         ));
     }
-    answers.print("text", (&prediction.probabilities).into(), None, note.as_deref());
+    answers.print("text", (&prediction.probabilities).into(), None, prediction.note.as_deref());
     Ok(())
 }
 

@@ -73,6 +73,9 @@ impl Spreadsheet {
         })
     }
 
+    /// Before the name of an answer's column, if the table has such a column already.
+    pub(super) const RENAMED: &str = "prediction_";
+
     /// The columns of an interval.
     pub const BOUND_NAMES: [&str; 2] = ["prediction_low", "prediction_high"];
 
@@ -89,10 +92,12 @@ impl Spreadsheet {
         header.starts_with(BYTE_ORDER_MARK)
             && names.windows(2).any(|pair| {
                 let next = pair[1].trim_start_matches('"');
-                pair[0] == "prediction"
-                    && (next == "confidence"
-                        || next.starts_with("confidence_")
-                        || next == Self::BOUND_NAMES[0])
+                let [first, bare] =
+                    [pair[0], next].map(|name| name.trim_start_matches(Self::RENAMED));
+                first == "prediction"
+                    && (bare == "confidence"
+                        || bare.starts_with("confidence_")
+                        || next.ends_with(Self::BOUND_NAMES[0]))
             })
     }
 

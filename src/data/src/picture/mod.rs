@@ -5,6 +5,7 @@
 
 mod bicubic;
 mod container;
+pub(crate) mod ending;
 mod exif;
 #[cfg(feature = "heic")]
 mod heic;

@@ -13,3 +13,4 @@ pub(crate) use self::{
     session::{Count, PhotoSink, Session},
     sources::{PhotoSources, is_repeatable, read_photo},
 };
+pub(super) use sources::STANDARD_INPUT;

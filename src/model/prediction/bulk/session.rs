@@ -190,7 +190,10 @@ impl<'a> Session<'a> {
                 return answer;
             }
             let row = rows.next().unwrap_or_default();
-            if let Some(journal) = &self.journal {
+            // What the disk refuses would pile up in memory.
+            if let Some(journal) = &self.journal
+                && journal.is_durable()
+            {
                 journal.add_own(&key, row);
             }
             Answer::from_bytes(model, row).expect("each input has got a well-formed answer")

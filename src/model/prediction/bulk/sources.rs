@@ -15,7 +15,7 @@ use crate::{
 /// An archive's list keeps its file open, so further ones are listed again when they are read.
 const MAX_OPEN_LISTS: usize = 16;
 
-const STANDARD_INPUT: &str = "-";
+pub(in crate::model::prediction) const STANDARD_INPUT: &str = "-";
 
 pub(crate) fn read_photo(path: &Path) -> io::Result<Vec<u8>> {
     if path == STANDARD_INPUT {

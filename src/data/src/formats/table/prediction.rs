@@ -216,18 +216,19 @@ impl<'a> PredictionInput<'a> {
         self.has_decimal_commas
     }
 
-    /// The start of the answered table, with these further columns.
+    /// The start of the answered table, with these further columns. A name that is taken gets a prefix.
     pub fn answered_header(&self, columns: &[String]) -> Vec<u8> {
         let mut table = Spreadsheet::new(self.separator());
         let error = if self.sheet.find("error").is_some() { "prediction_error" } else { "error" };
         if let Some(header) = self.sheet.header() {
-            table.row(
-                header
-                    .iter()
-                    .map(|name| Spreadsheet::cell(name))
-                    .chain(columns.iter().map(Cow::from))
-                    .chain(self.has_errors.then_some(error.into())),
-            );
+            let mut names = Vec::from_iter(header.iter().map(|name| Spreadsheet::cell(name)));
+            for mut name in columns.iter().cloned().chain(self.has_errors.then(|| error.into())) {
+                while names.iter().any(|taken| taken.trim() == name) {
+                    name.insert_str(0, Spreadsheet::RENAMED);
+                }
+                names.push(name.into());
+            }
+            table.row(names);
         }
         table.finish()
     }
