@@ -84,7 +84,7 @@ impl Class<'_> {
             Search::Following(reach) => try_join(&mut sets, needs, |sets| {
                 for (at, one) in thumbnails.iter().enumerate() {
                     for other in (at + 1..images.len()).take(reach) {
-                        if one.distance(&thumbnails[other]) < near {
+                        if one.is_near(&thumbnails[other], near) {
                             sets.join(at, other);
                         }
                     }

@@ -28,6 +28,7 @@ impl GreyGrid {
 pub(crate) struct Thumbnail {
     upright: Vec<i16>,
     mirrored: Vec<i16>,
+    outline: Outline,
 }
 
 impl Thumbnail {
@@ -37,13 +38,13 @@ impl Thumbnail {
         let upright =
             normalised(grey.iter().map(|level| i64::from(level * grey.len() as i32 - sum)));
         let mirrored = upright.chunks(SIDE).flat_map(|row| row.iter().rev()).copied().collect();
-        Self { upright, mirrored }
+        Self { outline: outline(&upright), upright, mirrored }
     }
 
     /// Stands in for a photo of which only the features are here. `means` are those of the set.
     pub(crate) fn of_features(features: &[u8], means: &[i64]) -> Self {
         let centred = features.iter().zip(means).map(|(feature, mean)| i64::from(*feature) - mean);
-        Self { upright: normalised(centred), mirrored: Vec::new() }
+        Self { upright: normalised(centred), mirrored: Vec::new(), outline: [0; _] }
     }
 
     pub(super) fn is_of_features(&self) -> bool {
@@ -60,6 +61,29 @@ impl Thumbnail {
         let product = |values| dot(&self.upright, values);
         (LENGTH * LENGTH - product(&other.upright).max(product(&other.mirrored))).max(0) as u64
     }
+
+    /// Whether the distance is below `near`. The outlines rule out most images at a fraction of the cost.
+    pub(super) fn is_near(&self, other: &Self, near: u64) -> bool {
+        let least = LENGTH * LENGTH - dot(&self.outline, &other.outline) / REGION;
+        (least < near as i32 || self.is_of_features()) && self.distance(other) < near
+    }
+}
+
+/// The cells of a region: a block of 3 x 2, and its mirror image.
+const REGION: i32 = 12;
+
+/// The sums of a thumbnail's regions, and last the length of all that they miss, rounded up. Mirroring changes neither.
+/// By the Cauchy-Schwarz inequality, the product of two outlines is at least `REGION` times that of their thumbnails.
+type Outline = [i16; 16];
+
+fn outline(cells: &[i16]) -> Outline {
+    let mut sums = [0; _];
+    for (at, cell) in cells.iter().enumerate() {
+        let x = at % SIDE;
+        sums[at / SIDE / 3 * 3 + x.min(SIDE - 1 - x) / 2] += cell;
+    }
+    sums[15] = (REGION * dot(cells, cells) - dot(&sums, &sums)).isqrt() as i16 + 1;
+    sums
 }
 
 /// The lengths bound the sum; unchecked additions can be vectorised in every build.
@@ -194,6 +218,57 @@ pub(super) fn join_near(thumbnails: &[Thumbnail], near: u64, sets: &mut UnionFin
 mod tests {
     use super::*;
     use crate::digits::Stream;
+
+    /// Views of a few scenes of blocks, from equal to unrelated, half of them mirrored; and the extremes of contrast.
+    fn scenes() -> Vec<Thumbnail> {
+        let mut random = Stream::new(3, 0, 0);
+        let mut grids = vec![[0; 144], [255; 144]];
+        for (at, level) in [(0, 1), (1, 255), (11, 1), (77, 255)] {
+            grids.push(std::array::from_fn(|cell| if cell == at { level } else { 0 }));
+        }
+        grids.push(std::array::from_fn(|at| 255 * u8::from(at < 36 && (at + 2) % 12 < 4)));
+        for block in [1, 2, 3, 4].repeat(10) {
+            let scene = [(); 144].map(|()| random.below(128));
+            for noise in [1, 1, 4, 16, 32, 64, 127] {
+                let level = |at: usize| scene[at / 12 / block * 12 + at % 12 / block];
+                let mut grid = std::array::from_fn(|at| (level(at) + random.below(noise)) as u8);
+                if random.below(2) == 0 {
+                    grid.chunks_mut(12).for_each(<[u8]>::reverse);
+                }
+                grids.push(grid);
+            }
+        }
+        grids.into_iter().map(|grid| Thumbnail::of(&GreyGrid(grid))).collect()
+    }
+
+    #[test]
+    fn outlines_never_change_which_pairs_are_near() {
+        let mut random = Stream::new(4, 0, 0);
+        let features = Vec::from_iter((0..20).map(|_| {
+            Thumbnail::of_features(&[(); 40].map(|()| random.below(256) as u8), &[100; 40])
+        }));
+        for all in [scenes(), features] {
+            for one in &all {
+                for other in &all {
+                    let distance = one.distance(other);
+                    for near in [0, distance, distance + 1, UNRELATED / 10, UNRELATED / 2] {
+                        assert_eq!(one.is_near(other, near), distance < near);
+                    }
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn outlines_rule_out_most_pairs() {
+        let all = scenes();
+        let mut left = 0;
+        for one in &all {
+            let products = all.iter().map(|other| dot(&one.outline, &other.outline) / REGION);
+            left += products.filter(|product| *product > LENGTH * LENGTH / 10 * 9).count();
+        }
+        assert!(left * 4 < all.len().pow(2), "{left} of {}", all.len().pow(2));
+    }
 
     #[test]
     fn noisy_and_mirrored_copies_are_found_among_thousands() {
