@@ -103,7 +103,7 @@ pub(crate) fn report_recipe(
         report_crop(sink, spec, data);
     }
     if data.backbone().is_some() && config.settings.features.is_none() && config.init.is_none() {
-        let Cues { handedness, position, .. } = data.previews().cues();
+        let Cues { handedness, position, .. } = data.previews().target_cues();
         if handedness || position {
             let advice = "left and right, or exact position, may tell these classes apart; features show little of that, so also try --features none";
             sink.on_note(NoteKind::IfPoor, advice);
@@ -126,7 +126,7 @@ pub(crate) fn report_recipe(
         return;
     }
 
-    let Cues { handedness, brightness, position } = data.cues();
+    let Cues { handedness, brightness, position } = data.target_cues();
     if network.flip && !handedness && config.settings.flip.is_none() && !data.is_drawn() {
         let advice =
             "mirrored images count as the same class; if left and right matter, add --flip false";

@@ -4,7 +4,7 @@
 
 use super::builder::SpecBuilder;
 use crate::{
-    data::{Reading, Rules, SplitPlan, SplitRule},
+    data::{Cues, Data, Reading, Rules, SplitPlan, SplitRule},
     spec::{DefaultsVersion, Preset},
 };
 
@@ -17,6 +17,8 @@ pub(crate) struct Defaults {
     pub(crate) brief_text_trials: bool,
     /// The language is judged by texts from all over a table, and also by short ones.
     pub(crate) wide_language_survey: bool,
+    /// Whether flips and shifts change a target is judged for every label, and all over the range of a number.
+    pub(crate) probes_all_targets: bool,
     pub(crate) photos: PhotoDefaults,
 }
 
@@ -49,6 +51,7 @@ const V06: Defaults = Defaults {
     rules: Rules::V06,
     brief_text_trials: false,
     wide_language_survey: false,
+    probes_all_targets: false,
     photos: PhotoDefaults {
         short_lora: true,
         adjust_logits: true,
@@ -72,6 +75,7 @@ const V07: Defaults = Defaults {
     rules: Rules::V07,
     brief_text_trials: true,
     wide_language_survey: true,
+    probes_all_targets: false,
     photos: PhotoDefaults {
         tuning_margin: false,
         stateless_lora: true,
@@ -85,6 +89,7 @@ const V07: Defaults = Defaults {
 
 const V08: Defaults = Defaults {
     rules: Rules::Current,
+    probes_all_targets: true,
     photos: PhotoDefaults { jpeg_features: true, ..V07.photos },
     ..V07
 };
@@ -124,6 +129,11 @@ impl SpecBuilder {
         }
         row.photos.fast_decode &= self.split != Some(SplitRule::Ranked);
         row
+    }
+
+    /// What augmentation and normalisation have to preserve in these images.
+    pub(super) fn cues_of(&self, data: &Data) -> Cues {
+        if self.resolved_defaults().probes_all_targets { data.target_cues() } else { data.cues() }
     }
 
     /// Whether features are computed from JPEG files; `None` if the photos decide.

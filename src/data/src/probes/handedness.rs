@@ -1,7 +1,9 @@
-//! Whether mirroring could turn one class into another.
+//! Whether mirroring could turn one class into another, or change a number or a label.
 //!
-//! That takes two handed classes. A class is handed if its images share an asymmetry.
+//! A class is handed if its images share an asymmetry. Mixing up classes takes two handed ones. Changing a target takes
+//! a handed band, and images with another target that look like its mirror images.
 
+use super::bands::{Band, MAX_MEMBERS};
 use crate::shape::{Dims, spans};
 
 /// Resolutions at which local patterns are counted, to find a shape at any position.
@@ -14,31 +16,66 @@ const GRIDS: [(usize, usize); 3] = [(1, 2), (1, 6), (6, 6)];
 const EDGE_GRID: usize = 10;
 const EDGE_REACH: usize = 3;
 
+/// Each kind of feature is judged alone, or the noise of one would drown another.
+const KINDS: [fn(Dims, &[u8]) -> Asymmetry; 3] = [by_position, by_patterns, by_edges];
+
+/// The members of a band that are examined. Few show the thin end of a range, and many a faint asymmetry.
+const BAND_SIZES: [usize; 2] = [12, MAX_MEMBERS];
+
+/// So many images must look like a band's mirror images, and three more for each that looks like the band itself.
+const MIN_MIRRORED: i32 = 8;
+
 pub(super) fn matters(dims: Dims, classes: &[Vec<&[u8]>]) -> bool {
     // Among many classes, two may look handed by chance.
     let least = if classes.len() > 20 { 90 } else { 75 };
-    // Each kind of feature is judged alone, or the noise of one would drown another.
-    [by_position, by_patterns, by_edges].into_iter().any(|asymmetry| {
-        let handed = classes.iter().filter(|class| {
+    KINDS.into_iter().any(|asymmetry| {
+        let handed_classes = classes.iter().filter(|class| {
             let asymmetries = Vec::from_iter(class.iter().map(|image| asymmetry(dims, image)));
-            is_handed(&asymmetries, least)
+            handed(&asymmetries, least).is_some()
         });
-        handed.take(2).count() == 2
+        handed_classes.take(2).count() == 2
     })
 }
 
-/// Whether `least` percent of the images, and more than by chance, share the asymmetry of the others.
-fn is_handed(asymmetries: &[Asymmetry], least: usize) -> bool {
-    let totals: Vec<i64> = (0..asymmetries[0].len())
+/// One handed band is not enough: the shadows of all houses may fall to one side, and yet no target depends on that.
+pub(super) fn changes_target(dims: Dims, images: &[&[u8]], bands: &[Band]) -> bool {
+    KINDS.into_iter().any(|asymmetry| {
+        let all = Vec::from_iter(images.iter().map(|image| asymmetry(dims, image)));
+        bands.iter().any(|band| BAND_SIZES.iter().any(|size| has_mirror_images(band, *size, &all)))
+    })
+}
+
+fn has_mirror_images(band: &Band, size: usize, all: &[Asymmetry]) -> bool {
+    let own = Vec::from_iter(band.members.iter().take(size).map(|at| all[*at].clone()));
+    let Some((totals, usual)) = handed(&own, 75) else { return false };
+
+    let mut evidence = 0;
+    for at in &band.others {
+        let agreement = agreement(&all[*at], &totals, 0);
+        evidence += i32::from(agreement <= -usual) - 3 * i32::from(agreement >= usual);
+    }
+    evidence >= MIN_MIRRORED
+}
+
+/// The sum of the asymmetries and the median agreement with it, if `least` percent of the images, and more than by
+/// chance, share the asymmetry of the others.
+fn handed(asymmetries: &[Asymmetry], least: usize) -> Option<(Vec<i64>, i64)> {
+    let totals: Vec<i64> = (0..asymmetries.first()?.len())
         .map(|at| asymmetries.iter().map(|asymmetry| asymmetry[at]).sum())
         .collect();
-    // A high power lets a few features on which the class agrees outweigh thousands of noisy ones.
-    let agreement = |own: &[i64]| -> i64 {
-        own.iter().zip(&totals).map(|(own, all)| own * (all - own).pow(5)).sum()
-    };
+    let mut agreements = Vec::from_iter(asymmetries.iter().map(|own| agreement(own, &totals, 1)));
+    agreements.sort_unstable();
+
     let count = asymmetries.len();
-    let agreeing = asymmetries.iter().filter(|own| agreement(own) > 0).count();
-    100 * agreeing >= least * count && (2 * agreeing - count).pow(2) >= 8 * count
+    let agreeing = agreements.iter().filter(|agreement| **agreement > 0).count();
+    (100 * agreeing >= least * count && (2 * agreeing - count).pow(2) >= 8 * count)
+        .then_some((totals, agreements[count / 2]))
+}
+
+/// How well an asymmetry agrees with the others in `totals`, which include it so many `times`.
+/// A high power lets a few features on which they agree outweigh thousands of noisy ones.
+fn agreement(own: &[i64], totals: &[i64], times: i64) -> i64 {
+    own.iter().zip(totals).map(|(own, all)| own * (all - times * own).pow(5)).sum()
 }
 
 /// For each feature, whether the image (1) or its mirror image (-1) has more of it.

@@ -1,9 +1,12 @@
 //! Finds differences between classes that augmentation or normalisation would destroy.
 //!
-//! Rule: only training images and integer arithmetic, so that every machine chooses the same settings.
+//! Rule: only training images, and only integer arithmetic on them, so that every machine chooses the same settings.
 
 pub(crate) mod background;
+mod bands;
 mod handedness;
+
+use ndarray::Array2;
 
 use crate::{
     label::{BYTE_CLASSES, Label, class_sizes},
@@ -13,6 +16,9 @@ use crate::{
 /// Images that are examined: of a class, and in all.
 const MAX_OF_CLASS: usize = 100;
 pub(crate) const MAX_EXAMPLES: usize = 4000;
+
+/// The mean images of smaller bands may lie a pixel apart by chance.
+const MIN_IN_BAND: usize = 20;
 
 /// The properties in which classes differ.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,6 +37,19 @@ impl Cues {
             handedness: handedness::matters(dims, classes),
             brightness: brightness_matters(classes),
             position: position_matters(dims, classes),
+        }
+    }
+
+    /// Whether mirroring or shifting changes a number or a label. `targets` has a row for each image.
+    pub(crate) fn of_targets(dims: Dims, images: &[&[u8]], targets: &Array2<f64>) -> Self {
+        let columns = targets.columns().into_iter();
+        let bands = Vec::from_iter(columns.flat_map(|column| bands::bands(&column.to_vec())));
+        let large = bands.iter().filter(|band| band.members.len() >= MIN_IN_BAND);
+        let classes = large.map(|band| band.members.iter().map(|at| images[*at]).collect());
+        Self {
+            handedness: handedness::changes_target(dims, images, &bands),
+            brightness: false,
+            position: position_matters(dims, &Vec::from_iter(classes)),
         }
     }
 

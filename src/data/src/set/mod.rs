@@ -29,8 +29,8 @@ use crate::{
     },
     limits::{memory, threads},
     picture::enlarged,
-    probes::{Cues, examples},
-    shape::{Dims, SampleKind, Shape},
+    probes::{Cues, MAX_EXAMPLES, examples},
+    shape::{Dims, SampleKind, Shape, spans},
     source::{PRIVATE, Source, hints::Hints, kind_of, reading::Reading, remark::Remark},
     split::{
         FileHash, Fingerprint, Sample,
@@ -100,6 +100,7 @@ struct Content {
     /// The manifest of a set of files, without the hashes.
     outline: Option<Manifest>,
     cues: OnceLock<Cues>,
+    target_cues: OnceLock<Cues>,
     background: OnceLock<Background>,
 }
 
@@ -119,6 +120,7 @@ impl Data {
             outline,
             background: OnceLock::new(),
             cues: OnceLock::new(),
+            target_cues: OnceLock::new(),
         };
 
         Self {
@@ -316,6 +318,12 @@ impl Data {
     pub fn cues(&self) -> Cues {
         let has_none = self.is_drawn() || self.sample_kind() != SampleKind::Pixels;
         *self.content.cues.get_or_init(|| if has_none { Cues::default() } else { self.find_cues() })
+    }
+
+    /// The [`cues`](Self::cues), and those that show only among images with nearly the same number, or the same label.
+    #[doc(hidden)]
+    pub fn target_cues(&self) -> Cues {
+        *self.content.target_cues.get_or_init(|| self.cues().or(self.find_target_cues()))
     }
 
     /// The background of the training images.
@@ -756,6 +764,7 @@ impl Data {
     #[doc(hidden)]
     pub fn with_cues_of(self, images: &Self) -> Self {
         self.content.cues.get_or_init(|| images.cues());
+        self.content.target_cues.get_or_init(|| images.target_cues());
         self
     }
 
@@ -765,6 +774,20 @@ impl Data {
             cues = cues.or(self.examine_by(&labels, Cues::of));
         }
         cues
+    }
+
+    fn find_target_cues(&self) -> Cues {
+        let train = self.train_split();
+        let (Some(targets), SampleKind::Pixels, 1..) =
+            (train.targets(), self.sample_kind(), train.count())
+        else {
+            return Cues::default();
+        };
+        let samples = spans(train.count(), train.count().min(MAX_EXAMPLES));
+        let samples = Vec::from_iter(samples.map(|span| span.start)).into_iter();
+        let images = train.read(samples.clone());
+        let images = Vec::from_iter(images.rows());
+        Cues::of_targets(self.shape().dims(), &images, &targets.values(samples))
     }
 
     /// What `probe` finds in some training images of each class.
