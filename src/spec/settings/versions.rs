@@ -4,7 +4,7 @@
 
 use super::builder::SpecBuilder;
 use crate::{
-    data::{Reading, Rules, SplitPlan, SplitRule},
+    data::{Cues, Data, Reading, Rules, SplitPlan, SplitRule},
     spec::{DefaultsVersion, Preset},
 };
 
@@ -19,6 +19,8 @@ pub(crate) struct Defaults {
     pub(crate) wide_language_survey: bool,
     /// An ensemble's files keep each member's calibration, and all outputs that its score needs.
     pub(crate) whole_ensembles: bool,
+    /// Whether flips and shifts change a target is judged for every label, and all over the range of a number.
+    pub(crate) probes_all_targets: bool,
     pub(crate) photos: PhotoDefaults,
 }
 
@@ -52,6 +54,7 @@ const V06: Defaults = Defaults {
     brief_text_trials: false,
     wide_language_survey: false,
     whole_ensembles: false,
+    probes_all_targets: false,
     photos: PhotoDefaults {
         short_lora: true,
         adjust_logits: true,
@@ -76,6 +79,7 @@ const V07: Defaults = Defaults {
     brief_text_trials: true,
     wide_language_survey: true,
     whole_ensembles: false,
+    probes_all_targets: false,
     photos: PhotoDefaults {
         tuning_margin: false,
         stateless_lora: true,
@@ -90,6 +94,7 @@ const V07: Defaults = Defaults {
 const V08: Defaults = Defaults {
     rules: Rules::Current,
     whole_ensembles: true,
+    probes_all_targets: true,
     photos: PhotoDefaults { jpeg_features: true, ..V07.photos },
     ..V07
 };
@@ -129,6 +134,11 @@ impl SpecBuilder {
         }
         row.photos.fast_decode &= self.split != Some(SplitRule::Ranked);
         row
+    }
+
+    /// What augmentation and normalisation have to preserve in these images.
+    pub(super) fn cues_of(&self, data: &Data) -> Cues {
+        if self.resolved_defaults().probes_all_targets { data.target_cues() } else { data.cues() }
     }
 
     /// Whether features are computed from JPEG files; `None` if the photos decide.
