@@ -353,6 +353,7 @@ impl Spec {
             tones,
             task,
             number_size,
+            is_untyped: !self.extensions().is_typed,
             split: self.split_plan(),
             ..Hints::default()
         }

@@ -107,6 +107,9 @@ pub struct Details {
     /// What the user has said about the columns.
     #[serde(skip_serializing_if = "Declarations::is_empty")]
     pub declared: Declarations,
+    /// Whether a table was read with the types that files declare. If not, its model needs Parquet's times in UTC.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_typed: bool,
     /// Whether the number that is learnt was written with a decimal comma.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_decimal_comma: bool,
@@ -157,6 +160,7 @@ static NO_DETAILS: Details = Details {
     label_columns: Vec::new(),
     label_separator: None,
     declared: Declarations::NONE,
+    is_typed: false,
     has_decimal_comma: false,
     unordered_dates: Vec::new(),
     percentages: Vec::new(),

@@ -3,7 +3,7 @@
 use crate::{
     data::{counted, rounded},
     events::Event,
-    ff::{Metric, MetricValues},
+    ff::{Metric, MetricValues, Metrics},
     text::thousands,
 };
 
@@ -129,6 +129,25 @@ pub(crate) fn accuracy_in_words(share: f64, samples: u32) -> String {
 pub(crate) fn short_accuracy(share: f64, samples: u32) -> String {
     let [low, high] = wilson_interval(share, samples.into()).map(|share| 100.0 * share);
     format!("{} right (likely {low:.1} to {high:.1})", percent(Some(share)))
+}
+
+/// Says if the 90 % intervals cover another share of the test samples, by more than chance explains.
+pub(crate) fn coverage_warning(Metrics { samples, metrics, .. }: &Metrics) -> Option<String> {
+    const PROMISE: f64 = 0.9;
+    const TOLERANCE: f64 = 0.05;
+    const STANDARD_ERRORS: f64 = 3.0;
+
+    let share = *metrics.get(&Metric::Coverage)?;
+    let error = (PROMISE * (1.0 - PROMISE) / f64::from(*samples)).sqrt();
+    if (share - PROMISE).abs() <= TOLERANCE.max(STANDARD_ERRORS * error) {
+        return None;
+    }
+    let effect = if share < PROMISE {
+        "so they are too narrow for such samples (if related rows or a drift are the cause, train with --group-by or --time-column)"
+    } else {
+        "so they are wider than such samples need"
+    };
+    Some(format!("the 90 % intervals cover {} of the test samples, {effect}", percent(Some(share))))
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ use crate::{
             columns,
             mistakes::{self, PhotoPaths},
             plot,
-            quality::{Quality, metric_name, metric_value, percent},
+            quality::{Quality, coverage_warning, metric_name, metric_value, percent},
         },
         unknown_labels,
     },
@@ -86,6 +86,9 @@ pub(super) fn report(
         if let Some(text) = columns::importance(Env::process(), model, data, pool) {
             line(&text);
         }
+    }
+    if let Some(warning) = coverage_warning(&measured.metrics) {
+        view::remark(&warning);
     }
     if let Some(path) = &args.plot {
         save(

@@ -13,7 +13,7 @@ use crate::{
     ff::{Metric, Metrics},
     model::report::{
         classes::{ClassCounts, class_report},
-        quality::{metrics_in_words, percent},
+        quality::{coverage_warning, metrics_in_words, percent},
     },
     spec::{Run, Spec},
     text::{megabytes, shown_path},
@@ -63,25 +63,6 @@ fn baseline_in_words(Metrics { metrics, baseline, .. }: &Metrics) -> Note {
     let constant = format!("a constant answer has {}", metrics_in_words(baseline, 2));
     let Some(share) = metrics.get(&Metric::Coverage) else { return Note::new(constant) };
     Note::new(format!("{constant}; the 90 % intervals cover {}", percent(Some(*share))))
-}
-
-/// Says if the 90 % intervals cover another share of the test samples, by more than chance explains.
-pub(crate) fn coverage_warning(Metrics { samples, metrics, .. }: &Metrics) -> Option<String> {
-    const PROMISE: f64 = 0.9;
-    const TOLERANCE: f64 = 0.05;
-    const STANDARD_ERRORS: f64 = 3.0;
-
-    let share = *metrics.get(&Metric::Coverage)?;
-    let error = (PROMISE * (1.0 - PROMISE) / f64::from(*samples)).sqrt();
-    if (share - PROMISE).abs() <= TOLERANCE.max(STANDARD_ERRORS * error) {
-        return None;
-    }
-    let effect = if share < PROMISE {
-        "so they are too narrow for such samples (if related rows or a drift are the cause, train with --group-by or --time-column)"
-    } else {
-        "so they are wider than such samples need"
-    };
-    Some(format!("the 90 % intervals cover {} of the test samples, {effect}", percent(Some(share))))
 }
 
 /// A verdict that waits for the end of the run.

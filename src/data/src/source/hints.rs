@@ -63,6 +63,8 @@ pub struct Hints {
     pub is_federated: bool,
     /// What the user has said about the columns, now or in training.
     pub declared: Declarations,
+    /// Whether a model's table was read without the types that files declare.
+    pub is_untyped: bool,
     /// The usual size of the number that a model has learnt. It tells `1.400` from 1,400.
     pub number_size: Option<f64>,
     /// Whether the training wrote that number with a decimal comma.
@@ -141,6 +143,7 @@ impl Hints {
             fast_decode: _,
             text: _,
             declared,
+            is_untyped: _,
             number_size: _,
             has_decimal_comma: _,
         } = self;
@@ -188,6 +191,12 @@ impl Hints {
 
     pub(crate) fn with_task(&self, task: Task) -> Self {
         Self { task: Some(task), ..self.clone() }
+    }
+
+    /// Whether a table keeps the types that its file declares. Commands that spell out a run keep their ids instead.
+    pub(crate) fn keeps_types(&self) -> bool {
+        let is_for_untyped_model = self.is_untyped && !self.has_inherited_inputs;
+        self.behaviour().keeps_declared_types && !is_for_untyped_model && !self.split.is_unrecorded
     }
 
     /// Whether the files are read for a model that does not learn from them.

@@ -1,6 +1,6 @@
 //! The values that the user has declared to be missing.
 
-use super::{dialect::Records, sheet::Sheet};
+use super::dialect::{Records, parsed::Parsed};
 use crate::formats::numeral::{Mark, Numeral};
 
 /// Replaces a missing value. It is unknown as an input, as a class, as a number and as a set of labels.
@@ -20,12 +20,17 @@ fn value_of(cell: &str) -> Option<f64> {
     numeral.value(Mark::Point).or_else(|| numeral.value(Mark::Comma))
 }
 
-/// The records of a sheet, with [`UNKNOWN`] for the values that these items of `--missing` name.
-pub(super) fn replaced(sheet: &Sheet, records: &Records, items: &[String]) -> Records {
-    let mut by_column = vec![Vec::new(); sheet.names().len()];
+/// The records of a table, with [`UNKNOWN`] for the values that these items of `--missing` name. `find` gives a column by name.
+pub(super) fn replaced(
+    Parsed { records, header, .. }: &Parsed,
+    items: &[String],
+    find: impl Fn(&str) -> Option<usize>,
+) -> Records {
+    let mut by_column = vec![Vec::new(); header.len()];
     for (name, value) in items.iter().map(|item| parts(item)) {
+        let own = name.map(&find);
         for (column, values) in by_column.iter_mut().enumerate() {
-            if name.is_none_or(|name| sheet.find(name) == Some(column)) {
+            if own.is_none_or(|own| own == Some(column)) {
                 values.push((value, value_of(value)));
             }
         }

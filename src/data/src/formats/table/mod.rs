@@ -216,11 +216,11 @@ fn into_set(
         .with_texts(texts)
         .with_row_fingerprints(fingerprints)
         .with_test_rows(TestRows { file, lines: test_lines });
+    details.is_typed = hints.keeps_types();
     if let Some(form) = form {
         form.record(&mut details);
         details.has_decimal_comma = *form == TargetForm::Number
-            && hints.behaviour().reads_whole_targets
-            && hints.splits_stably()
+            && details.is_typed
             && first.sheet.has_decimal_comma(first.column);
     }
 

@@ -24,6 +24,7 @@ use super::{
 use crate::{
     cancelled::{Cancelled, TryWatch},
     column::Column,
+    compat::Behaviour,
     error::{DataError, unreadable},
     label::{
         columns::{Cells, OneHot},
@@ -49,8 +50,7 @@ pub(crate) struct Sheet {
     declared: Declarations,
     /// The records as the file has them, if `parsed` lacks the values that are declared to be missing.
     written: Option<Records>,
-    /// Whether three digits beside a currency are thousands.
-    groups_money: bool,
+    behaviour: Behaviour,
     /// Read on first use, so that a table past a limit is refused before its cells are parsed.
     numbers: OnceLock<Vec<Numbers>>,
     /// If set, the rows here are only a sample of this file.
@@ -98,13 +98,13 @@ impl Sheet {
                 ));
             }
         }
-        let groups_money = expected.behaviour.reads_whole_targets;
-        Self { sizes, groups_money, ..Self::named(file, parsed) }.with_declared(&expected.declared)
+        Self { sizes, behaviour: expected.behaviour, ..Self::named(file, parsed) }
+            .with_declared(&expected.declared)
     }
 
     fn with_declared(mut self, declared: &Declarations) -> Self {
         if !declared.missing.is_empty() {
-            let known = missing::replaced(&self, &self.parsed.records, &declared.missing);
+            let known = missing::replaced(&self.parsed, &declared.missing, |name| self.find(name));
             self.written = Some(std::mem::replace(&mut self.parsed.records, known));
         }
         Self { declared: declared.clone(), ..self }
@@ -160,7 +160,7 @@ impl Sheet {
             sizes: Vec::new(),
             declared: Declarations::NONE,
             written: None,
-            groups_money: false,
+            behaviour: Behaviour::default(),
             numbers: OnceLock::new(),
             long: None,
             one_hot: None,
@@ -171,8 +171,8 @@ impl Sheet {
     /// Replaces the columns of the classes by one last column of labels.
     pub(super) fn with_one_hot(self, one_hot: OneHot) -> Self {
         let sheet = Self::named(&self.file, self.parsed.with_one_hot(&one_hot));
-        let Self { sizes, declared, groups_money, long, .. } = self;
-        Self { sizes, declared, groups_money, long, one_hot: Some(one_hot), ..sheet }
+        let Self { sizes, declared, behaviour, long, .. } = self;
+        Self { sizes, declared, behaviour, long, one_hot: Some(one_hot), ..sheet }
     }
 
     pub(super) fn has_documents(&self) -> bool {
@@ -296,8 +296,8 @@ impl Sheet {
     fn priors(&self) -> Priors {
         let sizes = self.sizes.iter().filter_map(|(name, size)| Some((self.find(name)?, *size)));
         Priors {
-            groups_money: self.groups_money,
-            reads_durations: self.groups_money,
+            groups_money: self.behaviour.reads_whole_targets,
+            reads_durations: self.behaviour.keeps_declared_types,
             decimal: self.declared.decimal,
             sizes: sizes.collect(),
         }

@@ -97,9 +97,25 @@ impl Expected {
             is_list: false,
             finds_text: matches!(hints.text, TextColumns::Detected | TextColumns::Required),
             task,
-            behaviour: *hints.behaviour(),
+            behaviour: Behaviour {
+                keeps_declared_types: hints.keeps_types(),
+                ..*hints.behaviour()
+            },
             target_size: hints.target_size(),
             declared: hints.declared.clone(),
+        }
+    }
+
+    /// For rows that a model with these `inputs` is to answer.
+    pub(crate) fn for_questions(inputs: &[Column], hints: &Hints) -> Self {
+        let plain = Self::new(None, inputs, &Hints::default());
+        Self {
+            is_question: true,
+            // The task decides how lists are spelt.
+            task: hints.named_task().unwrap_or_default(),
+            behaviour: Behaviour { keeps_declared_types: hints.keeps_types(), ..plain.behaviour },
+            declared: hints.declared.clone(),
+            ..plain
         }
     }
 

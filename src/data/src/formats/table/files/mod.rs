@@ -133,7 +133,7 @@ pub(super) fn tables(
     }
 
     let (sheet, target) = with_target(sheet, &mut tests, named, reading, hints)?;
-    let label_remarks = others([target.remark]).chain(target.doubt).collect();
+    let label_remarks = others([target.remark.clone()]).chain(target.doubt.clone()).collect();
     let targets = target.targets.as_ref();
     let labels =
         if has_names(targets) { sheet.as_cells().values(target.column) } else { BTreeSet::new() };
@@ -141,28 +141,14 @@ pub(super) fn tables(
     let mut filter = RowFilter::new(&labels, targets, hints);
     let mut test = None;
     for other in tests {
-        let own_targets = targets.and_then(|targets| targets.in_test(&sheet, &other, hints));
-        if !reading.test_only
-            && own_targets
-                .as_ref()
-                .is_some_and(|own| own.are_placeholders(&other, 0..other.rows(), hints))
-        {
-            remarks.push(placeholder_warning(&shown_path(other.file())));
-            continue;
+        match test_columns(&other, &sheet, &target, &labels, reading, hints) {
+            Ok((column, targets)) => {
+                let filter = RowFilter { targets, ..filter.clone() };
+                test = Some(LabelledRows::new(other, column, filter, Unused::new(), hints)?);
+                break;
+            }
+            Err(remark) => remarks.push(remark),
         }
-        if let Some(column) = other.find(&sheet.names()[target.column])
-            && own_targets.is_some() == targets.is_some()
-            && !(has_names(targets)
-                && are_withheld(&other.as_cells().values(column), &labels, hints))
-        {
-            let filter = RowFilter { targets: own_targets, ..filter.clone() };
-            test = Some(LabelledRows::new(other, column, filter, Unused::new(), hints)?);
-            break;
-        }
-        remarks.push(Remark::Other(format!(
-            "{} has no labels (`ffp2p predict` answers it)",
-            shown_path(other.file())
-        )));
     }
     if let Some(splits) = target.split
         && test.is_none()
@@ -186,6 +172,33 @@ pub(super) fn tables(
     let first = LabelledRows::new(sheet, target.column, filter, target.unused, hints)?;
     let tables = Tables::new(first, test, reading, remarks);
     Ok(Tables { is_test: tables.is_test || choice.is_test, label_remarks, ..tables })
+}
+
+/// The label column and the targets of a test table, or why it is not tested on. `labels` are those of `train`.
+fn test_columns(
+    test: &Sheet,
+    train: &Sheet,
+    target: &LabelChoice,
+    labels: &BTreeSet<&str>,
+    reading: &Reading,
+    hints: &Hints,
+) -> Result<(usize, Option<TargetColumns>), Remark> {
+    let file = shown_path(test.file());
+    let targets = target.targets.as_ref();
+    let own = targets.and_then(|targets| targets.in_test(train, test, hints));
+    if !reading.test_only
+        && own.as_ref().is_some_and(|own| own.are_placeholders(test, 0..test.rows(), hints))
+    {
+        return Err(placeholder_warning(&file));
+    }
+
+    if let Some(column) = test.find(&train.names()[target.column])
+        && own.is_some() == targets.is_some()
+        && !(has_names(targets) && are_withheld(&test.as_cells().values(column), labels, hints))
+    {
+        return Ok((column, own));
+    }
+    Err(Remark::Other(format!("{file} has no labels (`ffp2p predict` answers it)")))
 }
 
 fn only_one_column(sheet: &Sheet) -> DataError {

@@ -136,13 +136,7 @@ impl Finder<'_> {
     /// A table to test on comes first.
     fn table(&mut self, contents: &Contents<'_>) -> Result<Sheet, DataError> {
         let choice = contents.choose(true)?;
-        let expected = Expected {
-            is_question: true,
-            // The task decides how lists are spelt.
-            task: self.hints.named_task().unwrap_or_default(),
-            declared: self.hints.declared.clone(),
-            ..Expected::new(None, self.inputs, &Hints::default())
-        };
+        let expected = Expected::for_questions(self.inputs, self.hints);
         let read = |table: &Table| {
             Sheet::read(table, &expected, self.inputs, Threshold::PREDICTION, &mut |_, _| Ok(()))
         };
