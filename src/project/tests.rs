@@ -174,7 +174,7 @@ fn a_table_is_described_as_training_reads_it() {
     fs::write(&file, format!("day,size,kind\n{}", (0..400).map(row).collect::<String>())).unwrap();
     project.add(&[file], None).unwrap();
     let found = project.table().unwrap().found;
-    assert!(found.contains("14 inputs") && !found.contains("`day`"), "{found}");
+    assert!(found.contains("14 inputs") && !found.contains("left out"), "{found}");
 }
 
 #[test]

@@ -11,8 +11,8 @@ use super::{
     canonical::Spec, choices::Placement, form::SampleForm, settings::builder::SpecBuilder,
 };
 use crate::data::{
-    BackboneId, Background, Baseline, Conventions, Data, Declarations, Details, Hints, Source,
-    SplitPlan, SplitRecord, Task, Tones, kind_of,
+    BackboneId, Background, Baseline, Conventions, Data, Details, Hints, Source, SplitPlan,
+    SplitRecord, Task, Tones, kind_of,
 };
 use crate::{ff::Target, text::NameIndex};
 
@@ -370,14 +370,18 @@ impl SpecBuilder {
         let label = if self.label_columns.is_none() { hints.label } else { None };
         let label_columns =
             if is_same_task && self.target.is_none() { hints.label_columns } else { Vec::new() };
-        let recorded = hints.declared;
-        let declared = Declarations {
-            categorical: self.categorical.clone().unwrap_or(recorded.categorical),
-            missing: self.missing.clone().unwrap_or(recorded.missing),
-            label_separator: self.label_separator.clone().or(recorded.label_separator),
-            time_column: self.time_column.clone().or(recorded.time_column),
-            decimal: self.decimal.or(recorded.decimal),
-        };
+
+        // What an initial model has recorded still holds, so lists are added to.
+        let mut declared = hints.declared;
+        declared.categorical.extend(self.categorical.iter().flatten().cloned());
+        declared.categorical.sort();
+        declared.categorical.dedup();
+        for list in self.missing.iter().flatten() {
+            declared.add_missing(list);
+        }
+        declared.label_separator = self.label_separator.clone().or(declared.label_separator);
+        declared.time_column = self.time_column.clone().or(declared.time_column);
+        declared.decimal = self.decimal.or(declared.decimal);
 
         Hints {
             declared,

@@ -363,6 +363,36 @@ fn the_defaults_of_earlier_versions_keep_their_ids() {
 }
 
 #[test]
+fn tables_keep_the_ids_of_version_0_7() {
+    if !Rounding::measured().is_usual() {
+        return;
+    }
+    let [birds_07, houses_07] =
+        ["--data=birds.csv --defaults=0.7", "--data=houses.csv --defaults=0.7"];
+    for (inputs, data, flags, id) in [
+        (birds(60), birds_07, "", "ee3f6367f764856b"),
+        (birds(400), birds_07, "", "ef82a820f14ad639"),
+        (write_houses(60), houses_07, "", "3e5c1e56ae962b60"),
+        (write_houses(60), houses_07, " --target=extras --task=multilabel", "9fa61adff8f708e9"),
+        (
+            with_model(birds(60), birds_07),
+            birds_07,
+            " --init=start.safetensors",
+            "ad112f638a28373e",
+        ),
+        (
+            with_model(write_houses(60), houses_07),
+            houses_07,
+            " --init=start.safetensors",
+            "aeffa2b5db69be3b",
+        ),
+    ] {
+        let events = train(inputs.path(), "command", &format!("{data}{flags}"));
+        assert_eq!(&values(&events, "ready", "run")[0][..16], id, "{data}{flags}");
+    }
+}
+
+#[test]
 #[ignore = "needs the published weights in FFP2P_WEIGHTS: run by .ci/run"]
 fn photos_on_the_default_networks_keep_their_ids() {
     // SigLIP is preferred from 96 pixels, but is missing.

@@ -83,7 +83,9 @@ fn only_what_trains_is_nice_and_a_limit_is_kept_to() {
     let all = priorities(node.child.id());
     let (trains, others): (Vec<_>, Vec<_>) =
         all.iter().partition(|(name, _)| name.starts_with("train-"));
-    assert!(trains.len() == 2 && trains.iter().all(|(_, nice)| *nice == 19), "{all:?}");
+    // A short-lived thread has the name of the one that has started it.
+    let names = std::collections::BTreeSet::from_iter(trains.iter().map(|(name, _)| name));
+    assert!(names.len() == 2 && trains.iter().all(|(_, nice)| *nice == 19), "{all:?}");
     let own = others.iter().filter(|(name, _)| name.starts_with("tokio") || name == "ffp2p");
     assert!(own.clone().count() > 1 && own.clone().all(|(_, nice)| *nice < 19), "{all:?}");
 }

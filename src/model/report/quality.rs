@@ -143,7 +143,7 @@ pub(crate) fn coverage_warning(Metrics { samples, metrics, .. }: &Metrics) -> Op
         return None;
     }
     let effect = if share < PROMISE {
-        "so they are too narrow for such samples (if related rows or a drift are the cause, train with --group-by or --time-column)"
+        "so they are too narrow for such samples (they may have drifted from the training samples, or related rows may need --group-by)"
     } else {
         "so they are wider than such samples need"
     };

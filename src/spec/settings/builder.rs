@@ -21,7 +21,7 @@ macro_rules! as_text {
         $value.join(",")
     };
     (VALUES, $value:expr) => {
-        $value.join(",")
+        $value.join(", ")
     };
     ($other:ident, $value:expr) => {
         $value.to_string()

@@ -35,8 +35,8 @@ macro_rules! settings_table {
                 categorical(COLUMNS): Vec<String>, rule: "those of words, and those that the file declares";
 
                 /// Values that mean "missing", such as `-999`, or `price=0` for one column.
-                /// Separate them with commas, or repeat the flag. A row whose target is missing is left out. `tags=` says that an empty
-                /// cell of labels is missing, and `=a=b` names the value `a=b` in all columns.
+                /// Repeat the flag, or separate them with commas; between digits, a comma also needs a space. A row whose target is
+                /// missing is left out. `tags=` says that an empty cell of labels is missing.
                 missing(VALUES): Vec<String>, rule: "empty cells, `NA`, `null` and the like";
 
                 /// What stands between the labels in a cell, such as `;` or `' and '`.
@@ -48,7 +48,7 @@ macro_rules! settings_table {
                 time_column(COLUMN): String, rule: "none: rows are held out at random";
 
                 /// The decimal mark in numbers such as `1.250`, where no cell of their column decides.
-                decimal(NAME): spec::DecimalMark, rule: "that of the other columns; beside a currency, three digits are thousands";
+                decimal(NAME): spec::DecimalMark, rule: "that of the other columns; beside a currency, three digits are usually thousands";
             }
             "Unusual data" {
                 /// Train on all classes equally often, however many samples they have.

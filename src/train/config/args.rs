@@ -194,7 +194,7 @@ impl SettingArg for Arg {
         match name {
             "BOOL" => self.value_name(name).num_args(0..=1).default_missing_value("true"),
             "COLUMNS" => self.value_name(name).value_delimiter(','),
-            "VALUES" => self.value_name(name).value_delimiter(',').allow_hyphen_values(true),
+            "VALUES" => self.value_name(name).allow_hyphen_values(true),
             // Otherwise `--lr -1` is reported as an unknown flag `-1`.
             _ => self.value_name(name).allow_negative_numbers(true),
         }

@@ -139,7 +139,7 @@ fn features_for(
     Ok(if earlier.has_id(&spec.data) { earlier } else { data })
 }
 
-/// Calls `read`. Other files than the training's may lack its list or its column of groups or times, so after an error it tries
+/// Calls `read`. Other files than the training's may lack its list or its column of groups, so after an error it tries
 /// again without those.
 pub(super) fn with_or_without_recorded_choices(
     spec: &Spec,
@@ -155,7 +155,7 @@ pub(super) fn with_or_without_recorded_choices(
     found
 }
 
-/// The hints without the labels, groups and times that the run has recorded; `None` if they have none of those.
+/// The hints without the labels and groups that the run has recorded; `None` if they have none of those.
 fn without_recorded_choices(spec: &Spec, hints: &Hints) -> Option<Hints> {
     let recorded = spec.hints();
     let mut open = hints.clone();
@@ -168,13 +168,8 @@ fn without_recorded_choices(spec: &Spec, hints: &Hints) -> Option<Hints> {
     if spec.form.table.is_empty() && hints.label == recorded.label {
         open.label = None;
     }
-    if hints.declared.time_column == recorded.declared.time_column {
-        open.declared.time_column = None;
-    }
-    let differs = open.label != hints.label
-        || open.labels != hints.labels
-        || open.group_by != hints.group_by
-        || open.declared != hints.declared;
+    let differs =
+        open.label != hints.label || open.labels != hints.labels || open.group_by != hints.group_by;
     differs.then_some(open)
 }
 

@@ -48,7 +48,12 @@ impl Joining {
             "none" => String::new(),
             _ => text.replace("\\n", "\n").replace("\\t", "\t"),
         });
-        let is_careful = hints.behaviour().reads_whole_targets;
+        // Other files than the training's may have another separator.
+        let declared = declared
+            .filter(|text| !hints.tests_model() || cells.iter().any(|cell| cell.contains(text)));
+        // A model of version 0.7.0 may have learnt the halves of a name with parentheses.
+        let is_careful = hints.behaviour().reads_whole_targets
+            && (!hints.is_untyped || known.iter().all(|label| is_balanced(label)));
         let mut joining = Self { declared, is_careful, ..Self::default() };
 
         let plain =
@@ -131,9 +136,13 @@ pub(super) fn is_sign(letter: char) -> bool {
         || matches!(letter, '·' | '،' | '؛' | '\u{2010}'..='\u{205e}' | '、' | '。' | '・' | '！'..='／' | '：'..='＠' | '｜')
 }
 
+fn is_balanced(text: &str) -> bool {
+    text.matches('(').count() == text.matches(')').count()
+}
+
 /// Splits outside brackets, as in `Pool (indoor, heated), Lift`, and drops other separators from the ends of the parts.
 fn split_carefully(cell: &str, separator: Option<char>) -> Vec<&str> {
-    let is_balanced = cell.matches('(').count() == cell.matches(')').count();
+    let is_balanced = is_balanced(cell);
     let mut depth = 0;
     let parts = cell.split(|sign| {
         depth += i32::from(sign == '(') - i32::from(sign == ')');

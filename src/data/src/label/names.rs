@@ -150,7 +150,7 @@ pub(crate) fn quantity_refusal(
     // Classes recur, while rare amounts among zeros do not.
     let singles = labels.values().filter(|samples| **samples == 1).count();
     let hardly_recur =
-        hints.behaviour().reads_whole_targets && singles >= MIN_SINGLES && singles * 2 > count;
+        hints.behaviour().reads_whole_targets && singles >= MIN_SINGLES && singles * 4 >= count * 3;
     if (count <= MANY_LABELS && !hardly_recur) || is_named(CLASS_WORDS) {
         return None;
     }

@@ -36,6 +36,22 @@ impl Declarations {
         decimal: None,
     };
 
+    /// Adds a list of missing values. A comma separates them, unless it stands between digits as in `1,5`.
+    pub fn add_missing(&mut self, list: &str) {
+        let mut start = 0;
+        for (at, _) in list.match_indices(',').chain([(list.len(), "")]) {
+            let is_digit = |sign: char| sign.is_ascii_digit();
+            if !list[..at].ends_with(is_digit)
+                || !list.get(at + 1..).is_some_and(|rest| rest.starts_with(is_digit))
+            {
+                self.missing.push(list[start..at].trim().to_owned());
+                start = at + 1;
+            }
+        }
+        self.missing.sort();
+        self.missing.dedup();
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         *self == Self::NONE
     }
@@ -47,5 +63,19 @@ impl Declarations {
         } else {
             serde_json::to_string(self).unwrap_or_default()
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_comma_between_digits_belongs_to_its_value() {
+        let mut declared = Declarations::NONE;
+        for list in ["-999,-200,0", "1,2 Mio,ask, 98, 99", "ask,price=0"] {
+            declared.add_missing(list);
+        }
+        assert_eq!(declared.missing, ["-200,0", "-999", "1,2 Mio", "98", "99", "ask", "price=0"]);
     }
 }

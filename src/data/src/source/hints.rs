@@ -195,8 +195,7 @@ impl Hints {
 
     /// Whether a table keeps the types that its file declares. Commands that spell out a run keep their ids instead.
     pub(crate) fn keeps_types(&self) -> bool {
-        let is_for_untyped_model = self.is_untyped && !self.has_inherited_inputs;
-        self.behaviour().keeps_declared_types && !is_for_untyped_model && !self.split.is_unrecorded
+        self.behaviour().keeps_declared_types && !self.is_untyped && !self.split.is_unrecorded
     }
 
     /// Whether the files are read for a model that does not learn from them.

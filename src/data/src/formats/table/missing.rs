@@ -9,8 +9,11 @@ const UNKNOWN: &str = "#N/A";
 /// The column that an item of `--missing` is for, if it names one, and its value.
 pub(super) fn parts(item: &str) -> (Option<&str>, &str) {
     match item.split_once('=') {
-        Some((column, value)) => ((!column.is_empty()).then_some(column.trim()), value.trim()),
-        None => (None, item.trim()),
+        // The value `<=7` names no column.
+        Some((column, value)) if column.contains(char::is_alphanumeric) => {
+            (Some(column.trim()), value.trim())
+        }
+        _ => (None, item.trim()),
     }
 }
 

@@ -172,7 +172,13 @@ fn into_set(
     watch: &mut TryWatch<'_>,
 ) -> Result<Data, Refusal> {
     let Tables { first, test, form, .. } = tables;
-    let hints = &form.as_ref().map_or_else(|| hints.clone(), |form| hints.with_task(form.task()));
+    let mut hints =
+        form.as_ref().map_or_else(|| hints.clone(), |form| hints.with_task(form.task()));
+    if hints.tests_model() {
+        // Other files than the training's may lack its column of times.
+        hints.declared.time_column.take_if(|name| first.sheet.find(name).is_none());
+    }
+    let hints = &hints;
     let mut remarks = [&tables.label_remarks[..], &tables.remarks].concat();
     let grouping = Grouping::of(first, hints)?;
     let text_columns =

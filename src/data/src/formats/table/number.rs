@@ -58,10 +58,15 @@ impl Numbers {
             notation.reads_durations = priors.reads_durations;
             if table.declared_type(column) == Some(ColumnType::Number) {
                 notation.use_point();
+            } else if let (Some(decimal), false) = (priors.decimal, notation.is_proven) {
+                notation.mark =
+                    if decimal == DecimalMark::Comma { Mark::Comma } else { Mark::Point };
             }
         }
 
-        Notation::resolve(&mut notations, table.separator, priors);
+        if priors.decimal.is_none() {
+            Notation::resolve(&mut notations, table.separator, priors.groups_money);
+        }
         for &(column, size) in &priors.sizes {
             let cells = table.samples.iter().map(|row| table.records.cell(*row, column));
             notations[column].fit(cells, size);
@@ -138,6 +143,8 @@ pub(crate) struct Notation {
     unit: String,
     /// Whether a cell makes sense with this mark only.
     is_proven: bool,
+    /// Whether the cells with two meanings all have a single digit before their mark.
+    is_small: bool,
     /// A cell with two meanings, if nothing in the column tells which is meant.
     ambiguous: Option<String>,
     /// The marks of the plain cells that have two meanings, and whether there are numbers that are not plain.
@@ -219,12 +226,22 @@ impl Notation {
         let unit = unit.filter(|(_, count)| count * 3 >= numbers);
         let unit = unit.map(|(unit, _)| unit.to_owned()).unwrap_or_default();
         let is_proven = commas + points > 0;
+        let is_small = two_readings.iter().all(|smaller| *smaller < 10.0);
         let (mark, ambiguous) = match example {
             _ if is_proven => (if commas > points { Mark::Comma } else { Mark::Point }, None),
             Some(digits) if are_thousands(whole, two_readings) => (mark_in(digits).other(), None),
             _ => (Mark::Point, example.map(str::to_owned)),
         };
-        Self { mark, unit, is_proven, ambiguous, doubtful, has_others, reads_durations: false }
+        Self {
+            mark,
+            unit,
+            is_proven,
+            is_small,
+            ambiguous,
+            doubtful,
+            has_others,
+            reads_durations: false,
+        }
     }
 
     pub(crate) fn is_percent(&self) -> bool {
@@ -250,18 +267,19 @@ impl Notation {
     }
 
     /// Decides the ambiguous columns of a file.
-    fn resolve(columns: &mut [Self], separator: Option<u8>, priors: &Priors) {
+    fn resolve(columns: &mut [Self], separator: Option<u8>, groups_money: bool) {
         let proven = most_frequent(
             columns.iter().filter(|column| column.is_proven).map(|column| column.mark),
         );
         for column in columns {
             let Some(example) = &column.ambiguous else { continue };
             let usual = if separator == Some(b';') { mark_in(example) } else { Mark::Point };
-            column.mark = match priors.decimal {
-                Some(DecimalMark::Point) => Mark::Point,
-                Some(DecimalMark::Comma) => Mark::Comma,
-                None if priors.groups_money && is_money(&column.unit) => mark_in(example).other(),
-                None => proven.map_or(usual, |(mark, _)| mark),
+            // Only small amounts, such as the price of a litre, have three decimals.
+            let may_be_decimal = column.is_small && proven.is_some();
+            column.mark = if groups_money && is_money(&column.unit) && !may_be_decimal {
+                mark_in(example).other()
+            } else {
+                proven.map_or(usual, |(mark, _)| mark)
             };
         }
     }

@@ -4,6 +4,8 @@
 //!
 //! Rule: neither the label nor the order of the columns counts, and a number counts by its value.
 
+use std::collections::BTreeSet;
+
 use super::{
     rows::{BATCH, LabelledRows},
     sheet::Sheet,
@@ -28,6 +30,9 @@ const DISTINCT_INPUTS: f64 = 0.98;
 
 /// Rows that show how often two cells of a column are equal.
 const MAX_COMPARED: usize = 2000;
+
+/// A table's only input counts as a category if it has fewer different numbers.
+const MIN_VALUES: usize = 16;
 
 /// The low bits of a number, which programs round in their own ways.
 const IGNORED_BITS: u32 = 16;
@@ -119,19 +124,29 @@ impl<'a> RowIdentities<'a> {
     /// The columns in which equal rows are repeats; none if the inputs have so few values that a row has its equal by chance.
     /// New rows then equal known ones too, so holding out whole groups would make the score too low.
     pub(super) fn repeat_columns(&self, inputs: &[Column], hints: &Hints) -> Vec<usize> {
-        let table = self.tables[0];
+        let table @ LabelledRows { sheet, .. } = self.tables[0];
         let columns = self.sources(inputs);
-        let rows = Vec::from_iter(table.by_hash().take(MAX_COMPARED));
-        let mut equals = table.sheet.all_rows() as f64;
+        if !hints.groups_by_inputs() {
+            return Vec::new();
+        }
+
+        // Each combination counts once, or many repeats would make themselves look likely.
+        let mut rows = Vec::from_iter(table.by_hash().take(MAX_COMPARED));
+        let mut seen = BTreeSet::new();
+        rows.retain(|row| seen.insert(row_fingerprint(sheet, &columns, *row, &mut Vec::new())));
+        let is_one_category =
+            columns.len() == 1 && (inputs[0].text.is_some() || rows.len() < MIN_VALUES);
+
+        let mut equals = sheet.all_rows() as f64;
         for &column in &columns {
-            let mut cells = Vec::from_iter(rows.iter().map(|row| table.sheet.text(*row, column)));
+            let mut cells = Vec::from_iter(rows.iter().map(|row| sheet.text(*row, column)));
             cells.sort_unstable();
             let pairs: usize = cells
                 .chunk_by(|one, other| one == other)
                 .map(|same| same.len() * (same.len() - 1))
                 .sum();
             equals *= pairs as f64 / (rows.len() * rows.len()) as f64;
-            if equals < 1.0 && hints.groups_by_inputs() {
+            if equals < 1.0 && !is_one_category {
                 return columns;
             }
         }
@@ -206,19 +221,26 @@ fn fingerprints(sheet: &Sheet, columns: &[usize]) -> Vec<Fingerprint> {
 
 fn batch_fingerprints(sheet: &Sheet, columns: &[usize], batch: usize) -> Vec<Fingerprint> {
     let mut bytes = Vec::new();
-    let mut all = Vec::with_capacity(BATCH);
-    for row in (batch * BATCH..sheet.rows()).take(BATCH) {
-        bytes.clear();
-        for &column in columns {
-            match sheet.number(row, column) {
-                Some(number) => bytes.extend(rounded(number).to_le_bytes()),
-                None => push_text(sheet.text(row, column), &mut bytes),
-            }
-            bytes.push(b'\n');
+    let rows = (batch * BATCH..sheet.rows()).take(BATCH);
+    rows.map(|row| row_fingerprint(sheet, columns, row, &mut bytes)).collect()
+}
+
+/// `bytes` is a buffer, which rows may share.
+fn row_fingerprint(
+    sheet: &Sheet,
+    columns: &[usize],
+    row: usize,
+    bytes: &mut Vec<u8>,
+) -> Fingerprint {
+    bytes.clear();
+    for &column in columns {
+        match sheet.number(row, column) {
+            Some(number) => bytes.extend(rounded(number).to_le_bytes()),
+            None => push_text(sheet.text(row, column), bytes),
         }
-        all.push(fingerprint(blake3::hash(&bytes).as_bytes()));
+        bytes.push(b'\n');
     }
-    all
+    fingerprint(blake3::hash(bytes).as_bytes())
 }
 
 /// Spreadsheets change the case of `true`, and the order of a date's parts, so neither counts.

@@ -111,7 +111,7 @@ impl Sheet {
     }
 
     /// Fails if the user has declared something of a column that is not here.
-    pub(crate) fn check_declared(&self) -> Result<(), DataError> {
+    pub(super) fn check_declared(&self) -> Result<(), DataError> {
         let of_missing = self.declared.missing.iter().filter_map(|item| missing::parts(item).0);
         for name in self.declared.categorical.iter().map(String::as_str).chain(of_missing) {
             self.column(name)?;
@@ -311,35 +311,32 @@ impl Sheet {
     pub(crate) fn first_misfit<'a>(
         &self,
         column: usize,
-        cells: impl Iterator<Item = (usize, &'a str)> + Clone,
+        mut cells: impl Iterator<Item = (usize, &'a str)> + Clone,
         hints: &Hints,
     ) -> Option<(usize, String)> {
         if !hints.behaviour().reads_whole_targets {
             return None;
         }
 
-        // An evaluation may count rows as left out, because it learns nothing from the others.
-        let is_filled = |cell: &str| {
-            !is_missing(cell)
-                && !is_spreadsheet_error(cell)
-                && (!hints.tests_model() || cell.contains(char::is_numeric))
-        };
+        // An evaluation learns nothing, so it may count the cells that it cannot read as left out.
         let notation = &self.numbers()[column].notation;
-        let (row, cell) =
-            cells.clone().find(|(_, cell)| is_filled(cell) && !notation.explains(cell))?;
-        let mut fitting = cells.filter(|(_, cell)| notation.explains(cell) && *cell != "0");
-        let like = fitting
-            .next()
-            .map(|(_, usual)| format!(" like `{:.40}`", shown(usual)))
-            .unwrap_or_default();
-        let cell = shown(cell);
-        Some((
-            row,
-            format!(
-                "`{cell:.40}` is not a number{like}; write all in one unit and notation, or leave out the rows that have \
-             it (--missing '{cell:.40}')"
-            ),
-        ))
+        let (row, cell) = cells.clone().find(|(_, cell)| {
+            let is_unknown = is_missing(cell) || is_spreadsheet_error(cell);
+            !is_unknown
+                && !notation.explains(cell)
+                && (!hints.tests_model() || notation.read(cell).is_some())
+        })?;
+
+        let mut reason = format!("`{:.40}` is not a number", shown(cell));
+        if let Some((_, usual)) = cells.find(|(_, cell)| notation.explains(cell) && *cell != "0") {
+            reason += &format!(" like `{:.40}`", shown(usual));
+        }
+        reason += "; write all in one unit and notation";
+        if !hints.tests_model() {
+            reason +=
+                &format!(", or leave out the rows that have it (--missing '{:.80}')", shown(cell));
+        }
+        Some((row, reason))
     }
 
     pub(super) fn has_percent_signs(&self, column: usize) -> bool {

@@ -1,5 +1,7 @@
 //! The order of a table's rows in time.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::{
     identifiers::is_row_id,
     rows::{LabelledRows, Unused},
@@ -21,8 +23,11 @@ const MAX_DATES: usize = 2000;
 const MIN_ROWS: usize = 60;
 const MAX_ROWS: usize = 20_000;
 
-/// Columns that are tried as the order of the rows.
-const MAX_ORDERS: usize = 8;
+/// Columns that are tried as the order of the rows, and as the names of series.
+const MAX_ORDERS: usize = 6;
+
+/// The mean length of a series, at least.
+const MIN_SERIES: usize = 5;
 
 /// Neighbours predict the target if they differ by less than this share of what random pairs do.
 const NEAR: f64 = 0.6;
@@ -54,8 +59,14 @@ impl Clock {
     }
 
     fn new(table: &LabelledRows, column: usize, hints: &Hints) -> Self {
-        let cells = table.by_hash().take(MAX_DATES).map(|row| table.sheet.text(row, column));
-        let cells = Vec::from_iter(cells.filter(|cell| !cell.is_empty()));
+        let sheet = &table.sheet;
+        let rows =
+            table.by_hash().take(MAX_DATES).filter(|row| !sheet.text(*row, column).is_empty());
+        // Numbers are parsed already, which spares most columns the slower test.
+        let cells = Vec::from_iter(
+            rows.filter(|row| sheet.number(*row, column).is_none())
+                .map(|row| sheet.text(row, column)),
+        );
         Self { column, dates: DatePart::all_of(&cells, hints.date_order).map(|parts| parts[0]) }
     }
 
@@ -107,34 +118,51 @@ pub(super) fn neighbour_warning(
 
     let targets = Targets::new(table, rows, identities);
     let at_random = Vec::from_iter(table.by_hash().filter(|row| *row < targets.values.len()));
-    let (by_chance, different) = targets.mean_step(&at_random);
-    if different < MIN_DIFFERENT {
-        return None;
-    }
-
-    let clocks = (0..sheet.names().len())
-        .filter(|column| !table.is_target(*column))
-        .map(|column| Clock::new(table, column, hints));
-    let (dates, numbers): (Vec<_>, Vec<_>) = clocks.partition(|clock| clock.dates.is_some());
-    let counters = numbers
-        .into_iter()
+    let inputs = (0..sheet.names().len()).filter(|column| !table.is_target(*column));
+    let clocks = inputs.map(|column| Clock::new(table, column, hints));
+    let (dates, others): (Vec<_>, Vec<_>) = clocks.partition(|clock| clock.dates.is_some());
+    let counters = others
+        .iter()
         .filter(|clock| unused.contains_key(&clock.column) && is_row_id(sheet, clock.column));
-    for clock in dates.into_iter().chain(counters).take(MAX_ORDERS).map(Some).chain([None]) {
-        let mut order = rows.to_vec();
+
+    // A table may hold several series, such as one for each shop.
+    let names_series = |column: &usize| {
+        let names = BTreeSet::from_iter(
+            at_random.iter().take(MAX_DATES).map(|row| sheet.cell(*row, *column)),
+        );
+        (2..=at_random.len().min(MAX_DATES) / MIN_SERIES).contains(&names.len())
+    };
+    let tried = if dates.is_empty() { &[] } else { &others[..] };
+    let series = tried.iter().map(|other| other.column).filter(names_series).take(MAX_ORDERS);
+    let series = Vec::from_iter([None].into_iter().chain(series.map(Some)));
+
+    for clock in dates.iter().chain(counters).take(MAX_ORDERS).map(Some).chain([None]) {
+        let mut in_time = rows.to_vec();
         if let Some(clock) = clock {
             let mut timed = Vec::from_iter(
                 at_random.iter().map(|row| (clock.read(sheet, *row).unwrap_or(f64::NAN), *row)),
             );
             timed.sort_by(|(one, _), (other, _)| one.total_cmp(other));
-            order = timed.into_iter().map(|(_, row)| row).collect();
+            in_time = timed.into_iter().map(|(_, row)| row).collect();
         }
 
         // A file may have been sorted by its target, and then numbered.
         let is_by_date = clock.is_some_and(|clock| clock.dates.is_some());
-        if targets.mean_step(&order).0 < NEAR * by_chance
-            && (is_by_date || !targets.are_sorted(&order))
-        {
-            return Some(warning(clock.map(|clock| sheet.names()[clock.column].as_str()), hints));
+        if !is_by_date && targets.are_sorted(&in_time) {
+            continue;
+        }
+        for column in series.iter().take(if is_by_date { series.len() } else { 1 }) {
+            let [(step, _), (by_chance, changes)] = [&in_time, &at_random].map(|order| {
+                let mut order = order.clone();
+                order.sort_by_key(|row| column.map(|column| sheet.cell(*row, column)));
+                targets.mean_step(&order)
+            });
+            if changes >= MIN_DIFFERENT && step < NEAR * by_chance {
+                return Some(warning(
+                    clock.map(|clock| sheet.names()[clock.column].as_str()),
+                    hints,
+                ));
+            }
         }
     }
     None
@@ -164,7 +192,7 @@ struct Targets<'a> {
 
 impl<'a> Targets<'a> {
     fn new(table: &LabelledRows, rows: &[usize], identities: &'a [Identity]) -> Self {
-        let mut kinds = std::collections::BTreeMap::new();
+        let mut kinds = BTreeMap::new();
         let mut values = Vec::new();
         for &row in rows {
             let kind = match table

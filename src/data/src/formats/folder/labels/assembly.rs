@@ -45,7 +45,7 @@ pub(super) struct Labels {
 
 impl Labels {
     /// Takes the targets of a split for unknown if they are all the same, and warns of that.
-    pub(super) fn withhold_placeholders(&mut self, hints: &Hints) -> Option<Remark> {
+    fn withhold_placeholders(&mut self, hints: &Hints) -> Option<Remark> {
         let has_train =
             self.of_images.iter().flatten().any(|label| label.split == Some(Split::Train));
         if self.target.is_none() || !has_train {
@@ -59,7 +59,7 @@ impl Labels {
                 for label in &mut self.of_images {
                     label.take_if(|label| label.split == split);
                 }
-                warning = Some(placeholder_warning("the test split"));
+                warning = Some(placeholder_warning("a test or validation split"));
             }
         }
         warning
@@ -70,9 +70,11 @@ pub(super) fn assemble(
     tree: &FileTree,
     Survey { images, lists, mut left }: Survey,
     paths: &[Path],
-    labels: Labels,
+    mut labels: Labels,
     test_only: bool,
+    hints: &Hints,
 ) -> Result<Inventory, DataError> {
+    let warning = labels.withhold_placeholders(hints);
     let noun = tree.noun();
     let present: BTreeSet<Split> =
         labels.of_images.iter().flatten().filter_map(|label| label.split).collect();
@@ -128,7 +130,7 @@ pub(super) fn assemble(
     ];
     let origin = Remark::NewerLayout(format!("the labels are taken from {}", labels.origin));
     let remarks = others(remarks.into_iter().flatten());
-    let remarks = [origin].into_iter().chain(remarks).collect();
+    let remarks = [origin].into_iter().chain(remarks).chain(warning).collect();
     Ok(Inventory {
         classes,
         target: labels.target,

@@ -161,13 +161,11 @@ fn labelled(
     };
     let index_of: BTreeMap<_, _> =
         survey.images.iter().map(|image| image.location.clone()).zip(0..).collect();
-    let mut warning = None;
     let mut set = match (choice.map_err(|reason| tree.choice_error(reason))?, by_folders) {
         (Choice::Other(labels), _) => {
-            let mut labels = without_inner_lists(labels, tree, &lists, survey.lists.len());
-            warning = labels.withhold_placeholders(hints);
+            let labels = without_inner_lists(labels, tree, &lists, survey.lists.len());
             *used_lists = labels.lists;
-            assemble(tree, survey, &paths, labels, test_only)
+            assemble(tree, survey, &paths, labels, test_only, hints)
         }
         (Choice::Folders(remark), set) => set.map(|mut set| {
             set.remarks.extend(others(remark));
@@ -188,7 +186,6 @@ fn labelled(
     }?;
     let images = set.splits.iter().flatten().map(|image| index_of.get(&image.location).copied());
     set.is_listed = !lists.is_empty();
-    set.remarks.extend(warning);
     set.columns = lists.subject_columns(&images.collect::<Vec<_>>());
     Ok(set)
 }

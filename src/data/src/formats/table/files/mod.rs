@@ -324,7 +324,7 @@ fn with_splits(
             (0..sheet.rows()).filter(|row| splits.split(sheet.cell(*row, splits.index)) == *split);
         let is_withheld = split.is_some()
             && targets.is_some_and(|targets| targets.are_placeholders(sheet, rows, hints));
-        remarks.extend(is_withheld.then(|| placeholder_warning("the test split")));
+        remarks.extend(is_withheld.then(|| placeholder_warning("a test or validation split")));
         !is_withheld
     });
     let test = labels

@@ -41,6 +41,7 @@ fn one_notation_explains_every_number() {
         ("# Lac", "2 Cr"),
         ("0.#", "12%"),
         ("#.5", "<7"),
+        ("#.5", "<=7"),
         ("#.5", "12,5"),
         ("#", "ask"),
         ("$#", "€12"),
@@ -65,7 +66,8 @@ fn one_notation_explains_every_number() {
     says(&prices("#", "ask"), &earlier, "29 rows without a number");
     let model = Hints { classes: vec!["price".to_owned()], ..hints.clone() };
     says(&prices("#", "ask"), &model, "29 rows without a number");
-    says(&prices("#", "2 million"), &model, "refused");
+    says(&prices("#", "<7"), &model, "29 rows without a number");
+    says(&prices("# million", "950000"), &model, "refused");
 }
 
 #[test]
@@ -77,10 +79,12 @@ fn three_digits_beside_a_currency_are_thousands() {
         says(&commas.replace("x,", "x;").replace(",\"", ";\""), hints, "from 100,000 to");
     }
 
-    let fuel = prices("1.# €", "1.# €");
-    says(&fuel, hints, "from 1,100 to .. --decimal");
+    says(&prices("1.# €", "1.# €"), hints, "from 1.1 to");
+    let oil = prices("71.# €", "71.# €");
+    says(&oil, hints, "from 71,100 to .. --decimal");
     let point = declaring(Task::Regression, |declared| declared.decimal = Some(DecimalMark::Point));
-    says(&fuel, &point, "from 1.1 to");
+    says(&oil, &point, "from 71.1 to");
+    says(&prices("1.#", "#"), &point, "from 1.1 to");
 
     let model =
         Hints { classes: vec!["price".to_owned()], number_size: Some(1300.0), ..hints.clone() };
@@ -145,6 +149,8 @@ fn the_separator_is_the_sign_that_needs_the_fewest_labels() {
 
     let described = labelled(|_, own| own.join(", ").replace("pool", "pool (indoor, heated)"));
     assert_eq!(read(&described, hints).unwrap().names()[2], "pool (indoor, heated)");
+    let halves = Hints { classes: vec!["heated)".to_owned()], is_untyped: true, ..hints.clone() };
+    assert!(read(&described, &halves).unwrap().names().contains(&halves.classes[0]));
     let listed = labelled(|_, own| format!("{own:?}").replace("pool", "AC|DC, pool"));
     assert_eq!(read(&listed, hints).unwrap().names()[0], "AC|DC, pool");
     let flags =

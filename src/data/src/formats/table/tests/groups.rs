@@ -69,6 +69,16 @@ fn no_group_lies_on_two_sides() {
 }
 
 #[test]
+fn many_repeats_of_few_points_stay_together() {
+    for second in [|_| 0, |thing| drawn([0, thing, 0], 5000)] {
+        let text = table("id,a,b,price", |at| {
+            format!("{at},{},{},{}.{}", x(at % 20), second(at % 20), at % 20, 1 + at / 20)
+        });
+        assert_whole_groups(&read(&text, &with_task(Task::Regression)).unwrap(), |thing| thing);
+    }
+}
+
+#[test]
 fn inputs_that_are_equal_by_chance_are_no_repeats() {
     let text = table("id,colour,size,price", |at| {
         format!(
@@ -200,6 +210,20 @@ fn neighbours_that_predict_the_target_get_a_warning() {
         assert!(neighbours(&dated(&walk), hints).unwrap().contains("--time-column 'date'"));
         assert_eq!(neighbours(&dated(&walk), &in_time("date")), None);
         assert_eq!(neighbours(&dated(&noise), hints), None);
+
+        let panel = |level: &dyn Fn(usize) -> usize| {
+            table("date,shop,level", |at| {
+                format!(
+                    "2024-{:02}-{:02},{},{}.5",
+                    1 + at / 112,
+                    1 + at / 4 % 28,
+                    ["n", "e", "s", "w"][at % 4],
+                    900 * (at % 4) + level(at)
+                )
+            })
+        };
+        assert!(neighbours(&panel(&|at| at / 4 * (at % 4 + 1)), hints).unwrap().contains("`date`"));
+        assert_eq!(neighbours(&panel(&noise), hints), None);
 
         let plain = |level: &dyn Fn(usize) -> String| {
             table("x,level", |at| format!("{}.{at},{}", noise(at), level(at)))
