@@ -159,10 +159,14 @@ def declared() -> None:
     write("embedding", {"embedding": [[0.25, 1.0]] * 2, "label": ["a", "b"]})
     rows = range(30)
     write("masks", {"mask": [png(row // 3) for row in rows], "image": [*map(png, rows)], "label": [0, 1, 2] * 10})
+    for name, zones in {"unknown_zone": {"a": "Mars/Olympus"}, "zones": {"a": "Z", "b": "dateutil/CET"}}.items():
+        times = {column: pa.array([0], pa.timestamp("ms", zone)) for column, zone in zones.items()}
+        pq.write_table(pa.table(times), FOLDER / f"{name}.parquet")
+    partition = pa.table(pd.DataFrame({"size": [1], "zip": ["10115"]})).drop_columns("zip")
+    pq.write_table(partition, FOLDER / "without_zip.parquet")
 
 
 def refused() -> None:
-    pq.write_table(pa.table({"a": pa.array([0], pa.timestamp("ms", "Mars/Olympus"))}), FOLDER / "unknown_zone.parquet")
     text = "a" * 2**20
     repeated = pa.DictionaryArray.from_arrays([0] * 2000, [text])
     write("repeated", {"a": repeated}, compression="zstd", dictionary_pagesize_limit=2**22)

@@ -18,6 +18,7 @@ const CENTURY_TURN: u32 = 69;
 
 const PARTS: [&str; 5] = ["year", "month", "day", "weekday", "hour"];
 const DAY_FIRST: &str = ", day first";
+const QUARTERLY: &str = ", of quarters";
 
 /// One of the numbers in a date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +26,8 @@ pub(crate) struct DatePart {
     /// An index into [`PARTS`].
     part: usize,
     is_day_first: bool,
+    /// Whether the cells are quarters, as in `1990Q1`.
+    is_quarterly: bool,
 }
 
 /// What the cells of a column say about the order of day and month.
@@ -72,8 +75,17 @@ impl DatePart {
             (OrderEvidence::Irrelevant, _) => false,
         };
         let dates = cells.iter().filter(|cell| parse(cell, is_day_first).is_some()).count();
-        (!cells.is_empty() && dates * 10 >= cells.len() * 9)
-            .then(|| (0..PARTS.len()).map(|part| Self { part, is_day_first }).collect())
+        (!cells.is_empty() && dates * 10 >= cells.len() * 9).then(|| {
+            (0..PARTS.len()).map(|part| Self { part, is_day_first, is_quarterly: false }).collect()
+        })
+    }
+
+    /// The year and the month, if nearly all cells are quarters.
+    pub(crate) fn of_quarters(cells: &[&str]) -> Option<Vec<Self>> {
+        let quarters = cells.iter().filter_map(|cell| quarter(cell)).count();
+        (quarters * 10 > cells.len() * 9).then(|| {
+            [0, 1].map(|part| Self { part, is_day_first: false, is_quarterly: true }).into()
+        })
     }
 
     pub(crate) fn order(self) -> DateOrder {
@@ -86,15 +98,24 @@ impl DatePart {
 
     /// The name of this part of a column.
     pub(crate) fn name(self, column: &str) -> String {
-        format!("{column} ({}{})", PARTS[self.part], if self.is_day_first { DAY_FIRST } else { "" })
+        let order = if self.is_day_first { DAY_FIRST } else { "" };
+        let form = if self.is_quarterly { QUARTERLY } else { order };
+        format!("{column} ({}{form})", PARTS[self.part])
     }
 
     /// The reverse of [`DatePart::name`].
     pub(crate) fn named(name: &str) -> Option<(&str, Self)> {
         let (column, words) = name.strip_suffix(')')?.rsplit_once(" (")?;
-        let word = words.strip_suffix(DAY_FIRST).unwrap_or(words);
+        let word = words.strip_suffix(DAY_FIRST).or(words.strip_suffix(QUARTERLY)).unwrap_or(words);
         let part = PARTS.iter().position(|part| *part == word)?;
-        Some((column, Self { part, is_day_first: word != words }))
+        Some((
+            column,
+            Self {
+                part,
+                is_day_first: words.ends_with(DAY_FIRST),
+                is_quarterly: words.ends_with(QUARTERLY),
+            },
+        ))
     }
 
     /// A number that grows with the date and the time of day, in this part's order of day and month.
@@ -115,8 +136,17 @@ impl DatePart {
 
     /// `None` if the cell is no date, and `Some(None)` if it is one without this part.
     pub(crate) fn read(self, cell: &str) -> Option<Option<f64>> {
-        parse(cell, self.is_day_first).map(|parts| parts[self.part].map(f64::from))
+        let parts = if self.is_quarterly { quarter(cell) } else { parse(cell, self.is_day_first) };
+        parts.map(|parts| parts[self.part].map(f64::from))
     }
+}
+
+/// The numbers of [`PARTS`] for the first month of `1990Q1` or `1990-Q1`.
+fn quarter(cell: &str) -> Option<[Option<u32>; 5]> {
+    let (year, number) = cell.split_once('Q')?;
+    let year = Some(year.trim_end_matches(['-', ' '])).filter(|year| is_year(year))?;
+    let number: u32 = number.parse().ok().filter(|number| (1..=4).contains(number))?;
+    Some([year.parse().ok(), Some(3 * number - 2), None, None, None])
 }
 
 /// The numbers of [`PARTS`]. Monday is 1, and time zones are ignored.
@@ -242,6 +272,15 @@ mod tests {
         ] {
             assert_eq!(parse(cell, false), None, "{cell}");
         }
+    }
+
+    #[test]
+    fn a_quarter_is_its_first_month_and_its_name_remembers() {
+        let name = DatePart::of_quarters(&["1990Q1", "1990-Q2"]).unwrap()[1].name("q");
+        let (column, month) = DatePart::named(&name).unwrap();
+        assert_eq!((column, month.read("2001Q4")), ("q", Some(Some(10.0))));
+        assert_eq!([month.read("2001Q5"), month.read("12Q1")], [None, None]);
+        assert_eq!(DatePart::all_of(&["1990Q1"], None), None);
     }
 
     #[test]

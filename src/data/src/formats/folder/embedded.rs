@@ -127,7 +127,10 @@ impl Shards {
     }
 
     fn partition_depth(&self, file: &Path) -> usize {
-        if self.expected.behaviour.joins_partitions {
+        // Folders that each hold their own splits are folds, and share their photos.
+        let is_split =
+            file.file_name().and_then(|name| Split::of(&name.to_string_lossy())).is_some();
+        if self.expected.behaviour.joins_partitions && !is_split {
             partitions(self.relative(file)).count()
         } else {
             0
@@ -142,6 +145,10 @@ impl Shards {
 
     pub(super) fn paths(&self) -> impl Iterator<Item = &Path> {
         self.files.iter().map(PathBuf::as_path)
+    }
+
+    pub(super) fn photo_remark(&self) -> Option<String> {
+        self.paths().find_map(|file| self.open(file).ok()?.photo_remark())
     }
 
     fn remark(&self) -> Option<String> {
@@ -220,7 +227,7 @@ impl Shards {
 
     pub(super) fn into_tree(mut self, hints: &Hints) -> Result<FileTree, DataError> {
         self.expected = Expected::for_list(hints);
-        let mut unread = None;
+        let mut unread = Vec::new();
         // A cell of many labels must not lose its last ones.
         let max_cell =
             if hints.named_task() == Some(Task::Multilabel) { usize::MAX } else { MAX_CELL };
@@ -239,7 +246,9 @@ impl Shards {
             let folder = file.ancestors().nth(self.partition_depth(file) + 1);
             let list = lists.entry(split).or_insert_with(|| List::new(file, folder, &parquet));
             parquet.check(&self.expected).map_err(refusal(file))?;
-            unread = unread.or_else(|| parquet.remark());
+            if unread.is_empty() {
+                unread.extend(parquet.photo_remark().into_iter().chain(parquet.remarks()));
+            }
             let names = list.add(folder, &parquet, count, max_cell).map_err(refusal(file))?;
             for name in names {
                 // These names are valid.

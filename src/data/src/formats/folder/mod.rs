@@ -212,15 +212,18 @@ impl ImageList {
     /// Fails if `path` cannot be listed.
     pub fn open(path: &Path) -> Result<Self, DataError> {
         let shards = Shards::find(path);
+        let column = shards.as_ref().and_then(Shards::photo_remark);
         if shards.is_some() && !path.is_dir() {
-            return Ok(Self { shards, tree: None, images: Vec::new(), remark: None });
+            return Ok(Self { shards, tree: None, images: Vec::new(), remark: column });
         }
         let tree = FileTree::open(path, Medium::Images, &Hints::default())?;
         // With the masks, which some runs have among their samples.
         let behaviour = Behaviour { skips_variants: false, ..Behaviour::default() };
         let (images, mut left) = walk::all_files(&tree, behaviour)?;
         left.forget_containers(shards.iter().flat_map(Shards::paths).count());
-        Ok(Self { shards, tree: Some(tree), images, remark: left.remark() })
+        let remark =
+            column.into_iter().chain(left.remark()).reduce(|one, other| one + "; " + &other);
+        Ok(Self { shards, tree: Some(tree), images, remark })
     }
 
     /// The number of images. A damaged Parquet file counts as one.
@@ -232,7 +235,7 @@ impl ImageList {
         rows.fold(self.images.len(), usize::saturating_add)
     }
 
-    /// A remark on the other files.
+    /// A remark on the other files, and on other columns of photos.
     pub fn remark(&self) -> Option<String> {
         self.remark.clone()
     }

@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::{
     cursor::{self, Cursor},
     declared::{self, Place},
-    footer::{Field, Footer, Group, Leaf},
+    footer::{Field, Footer, Group, Leaf, Lists},
     source::Pass,
     spelling::Kind,
 };
@@ -20,7 +20,7 @@ use crate::{
     contents::names::partitions,
     formats::table::{ColumnType, Expected},
     label::vocabulary::{label_rank, may_name_label},
-    text::percent_decoded,
+    text::{percent_decoded, shown},
 };
 
 /// Rows that are looked at where the schema does not tell what a column holds.
@@ -37,6 +37,9 @@ pub(super) struct Columns {
     pub(super) types: Vec<(usize, ColumnType)>,
     pub(super) photos: Option<(usize, Leaf)>,
     pub(super) unread: Vec<String>,
+    /// Those of the unread columns that hold photos too.
+    pub(super) other_photos: Vec<String>,
+    pub(super) remarks: Vec<String>,
 }
 
 impl Columns {
@@ -88,10 +91,17 @@ pub(super) fn choose(
         described.insert(about["field_name"].as_str().unwrap_or_default(), (at, about));
     }
     let about = |name: &str| described.get(name).map_or(&Value::Null, |(_, about)| about);
+    let mut columns = Columns::default();
     for (at, field) in footer.fields.iter_mut().enumerate() {
-        if keeps_types && let [leaf] = &mut field.leaves[..] {
-            declared::apply(leaf, Place::of_column(&footer.arrow, at), about(&field.name))?;
-            leaf.array_length = if expected.keeps_lists() { 0 } else { 2 };
+        let [leaf] = &mut field.leaves[..] else { continue };
+        let arrow = Place::of_column(&footer.arrow, at);
+        if let Some(reason) = declared::apply_zone(leaf, arrow, about(&field.name), keeps_types) {
+            let name = shown(&field.name);
+            columns.remarks.push(format!("the times of `{name}` are read in UTC ({reason})"));
+        }
+        if keeps_types {
+            declared::apply(leaf, arrow, about(&field.name));
+            leaf.lists = if expected.keeps_lists() { Lists::Arrays } else { Lists::Unwrapped };
         }
     }
 
@@ -117,7 +127,6 @@ pub(super) fn choose(
             && name.eq_ignore_ascii_case("image")
             && matches!(role, Role::Photos { .. })
     });
-    let mut columns = Columns::default();
     for (at, (name, role)) in roles.into_iter().enumerate() {
         let column = columns.names.len();
         let (cells, declared) = match role {
@@ -126,8 +135,8 @@ pub(super) fn choose(
                 (Cells::Stored(leaf), declared)
             }
             Role::Partition(value) => {
-                let is_category = declared::is_category(about(&name));
-                (Cells::Constant(value), is_category.then_some(ColumnType::Category))
+                let declared = declared::of_partition(about(&name), &value).filter(|_| keeps_types);
+                (Cells::Constant(value), declared)
             }
             Role::Photos { bytes, path }
                 if columns.photos.is_none() && image.is_none_or(|image| image == at) =>
@@ -136,6 +145,9 @@ pub(super) fn choose(
                 (path.map_or(Cells::Constant(String::new()), Cells::Stored), None)
             }
             Role::Photos { .. } | Role::Unread => {
+                if matches!(role, Role::Photos { .. }) {
+                    columns.other_photos.push(name.clone());
+                }
                 columns.unread.push(name);
                 continue;
             }

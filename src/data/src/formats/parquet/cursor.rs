@@ -16,7 +16,7 @@ use parquet::errors::ParquetError;
 use serde_json::Value;
 
 use super::{
-    footer::{Group, Leaf},
+    footer::{Group, Leaf, Lists},
     pages::Pages,
     source::{Pass, at_most, damaged, ensure, guarded},
     spelling::{Kind, Spell},
@@ -173,13 +173,13 @@ impl<T: DataType<T: Spell>> Typed<T> {
     fn list(&mut self) -> io::Result<&str> {
         let first = if self.unread_levels.is_empty() { 0 } else { self.unread_levels.start };
         let row = self.advance()?;
-        let Leaf { kind, item_level, array_length, null, .. } = &self.leaf;
-        if row.len() < *array_length {
+        let Leaf { kind, item_level, lists, null, .. } = &self.leaf;
+        if *lists == Lists::Joined || (*lists == Lists::Unwrapped && row.len() < 2) {
             return self.joined(row);
         }
         // With an unknown item, the labels are unknown. An empty list ends one level short of its items.
         let levels = &self.definitions[first..self.unread_levels.start];
-        if *array_length == 0 && levels.len() > row.len() && levels != [item_level - 1] {
+        if *lists == Lists::Arrays && levels.len() > row.len() && levels != [item_level - 1] {
             return Ok(null);
         }
 
@@ -230,6 +230,17 @@ impl<T: DataType<T: Spell>> Cursor for Typed<T> {
     fn bytes(&mut self) -> io::Result<Option<&[u8]>> {
         let row = self.advance()?;
         Ok(self.values[row].first().map(AsBytes::as_bytes))
+    }
+}
+
+/// The cell that all rows have.
+impl Cursor for String {
+    fn text(&mut self) -> io::Result<&str> {
+        Ok(self)
+    }
+
+    fn bytes(&mut self) -> io::Result<Option<&[u8]>> {
+        Ok(None)
     }
 }
 

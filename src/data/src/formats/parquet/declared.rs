@@ -1,16 +1,16 @@
 //! What Arrow and pandas record beside Parquet's own types: zones, durations, periods and categories.
 
-use std::io;
-
-use jiff::{fmt::temporal::DateTimeParser, tz::TimeZoneDatabase};
+use jiff::{
+    fmt::temporal::DateTimeParser,
+    tz::{TimeZone, TimeZoneDatabase},
+};
 use serde_json::Value;
 
 use super::{
     footer::Leaf,
-    source::invalid,
     spelling::{Kind, SECOND},
 };
-use crate::text::shown;
+use crate::{formats::table::ColumnType, text::shown};
 
 /// Numbers of types in Arrow's `Schema.fbs`.
 const TIMESTAMP: u8 = 10;
@@ -71,23 +71,41 @@ impl<'a> Place<'a> {
     }
 }
 
+/// Gives timestamps their recorded zone if `keeps_types` is set. Says why if they stay in UTC instead.
+pub(super) fn apply_zone(
+    leaf: &mut Leaf,
+    arrow: Option<Place<'_>>,
+    pandas: &Value,
+    keeps_types: bool,
+) -> Option<String> {
+    let Kind::Timestamp { zone, .. } = &mut leaf.kind else { return None };
+    let name = arrow
+        .and_then(|column| column.of_type(TIMESTAMP)?.child(1)?.text())
+        .or(pandas["metadata"]["timezone"].as_str())?;
+    // As a rule of POSIX, `UTC+02:00` would lie west of Greenwich.
+    let bare = match name.trim_start_matches("dateutil/").trim_start_matches("UTC") {
+        "" | "Z" | "Etc/UTC" => "UTC",
+        bare => bare,
+    };
+    let name = shown(name);
+    match DateTimeParser::new().parse_time_zone_with(&TimeZoneDatabase::bundled(), bare) {
+        Ok(found) if keeps_types => {
+            *zone = Some(found);
+            None
+        }
+        Ok(found) => (found != TimeZone::UTC)
+            .then(|| "a model trained anew with today's defaults gets local times".to_owned()),
+        Err(_) => {
+            Some(format!("the zone `{name:.MAX_ZONE$}` is unknown; write one such as Europe/Paris"))
+        }
+    }
+}
+
 /// Refines a column by its descriptions.
-pub(super) fn apply(leaf: &mut Leaf, arrow: Option<Place<'_>>, pandas: &Value) -> io::Result<()> {
+pub(super) fn apply(leaf: &mut Leaf, arrow: Option<Place<'_>>, pandas: &Value) {
     leaf.is_category |= arrow.and_then(|column| column.field(4)).is_some() || is_category(pandas);
     let numpy = pandas["numpy_type"].as_str().unwrap_or_default();
-    if let Kind::Timestamp { zone, .. } = &mut leaf.kind
-        && let Some(name) = arrow
-            .and_then(|column| column.of_type(TIMESTAMP)?.child(1)?.text())
-            .or(pandas["metadata"]["timezone"].as_str())
-    {
-        // As a rule of POSIX, `UTC+02:00` would lie west of Greenwich.
-        let bare = name.strip_prefix("UTC").filter(|offset| !offset.is_empty()).unwrap_or(name);
-        let found = DateTimeParser::new().parse_time_zone_with(&TimeZoneDatabase::bundled(), bare);
-        *zone = Some(found.map_err(|_| {
-            let name = shown(name);
-            invalid(&format!("its time zone `{name:.MAX_ZONE$}` is unknown; write it with one such as Europe/Paris"))
-        })?);
-    } else if let Kind::Time { unit } = leaf.kind
+    if let Kind::Time { unit } = leaf.kind
         && numpy.starts_with("timedelta")
     {
         // fastparquet stores a duration as a time of day.
@@ -101,10 +119,18 @@ pub(super) fn apply(leaf: &mut Leaf, arrow: Option<Place<'_>>, pandas: &Value) -
             leaf.kind = period(frequency);
         }
     }
-    Ok(())
 }
 
-pub(super) fn is_category(pandas: &Value) -> bool {
+/// The type of a column that has become folders. No number is written with a leading zero.
+pub(super) fn of_partition(pandas: &Value, value: &str) -> Option<ColumnType> {
+    if is_category(pandas) {
+        return Some(ColumnType::Category);
+    }
+    let is_text = matches!(pandas["pandas_type"].as_str(), Some("unicode" | "object"));
+    (is_text || (value.starts_with('0') && value != "0")).then_some(ColumnType::Text)
+}
+
+fn is_category(pandas: &Value) -> bool {
     pandas["pandas_type"] == "categorical"
 }
 

@@ -143,6 +143,16 @@ const TYPES: [(Type, usize); 8] = [
     (Type::FIXED_LEN_BYTE_ARRAY, 0),
 ];
 
+/// How the lists of a column are spelt.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Lists {
+    /// With `|` between the items.
+    Joined,
+    /// As JSON arrays, but a single item stands alone.
+    Unwrapped,
+    Arrays,
+}
+
 /// A column as it is stored.
 #[derive(Clone, Debug)]
 pub(super) struct Leaf {
@@ -156,8 +166,7 @@ pub(super) struct Leaf {
     /// The definition level of an item in a list, null or not.
     pub(super) item_level: i16,
     pub(super) is_category: bool,
-    /// From how many items on a list is spelt as a JSON array. Shorter ones are joined with `|`.
-    pub(super) array_length: usize,
+    pub(super) lists: Lists,
     /// The cell for a null.
     pub(super) null: &'static str,
 }
@@ -247,7 +256,7 @@ fn leaf(element: &Fields, levels: Levels, index: usize) -> io::Result<Leaf> {
         depth: levels.depth,
         item_level: levels.item,
         is_category: element.child(10).has(4) || element.number(6) == Some(4),
-        array_length: usize::MAX,
+        lists: Lists::Joined,
         null: "",
     })
 }

@@ -106,14 +106,27 @@ impl ParquetFile {
         self.columns.types.iter().copied()
     }
 
-    /// Names the columns that have no form as text.
-    pub(crate) fn remark(&self) -> Option<String> {
+    /// Names the columns that have no form as text, and those whose zone is not used.
+    pub(crate) fn remarks(&self) -> Vec<String> {
         let names = &self.columns.unread;
-        (!names.is_empty()).then(|| {
+        let unread = (!names.is_empty()).then(|| {
             format!(
                 "{} of an index, or of nested or binary values, left out: {}",
                 counted(names.len(), "column"),
                 listed_names(names)
+            )
+        });
+        unread.into_iter().chain(self.columns.remarks.clone()).collect()
+    }
+
+    /// Names the column of the photos, if there are several.
+    pub(crate) fn photo_remark(&self) -> Option<String> {
+        let read = shown(&self.names()[self.photo_column()?]);
+        let others = &self.columns.other_photos;
+        (!others.is_empty()).then(|| {
+            format!(
+                "the photos are read from the column `{read}`, not from {}",
+                listed_names(others)
             )
         })
     }
@@ -152,22 +165,19 @@ impl ParquetFile {
                 .cells
                 .iter()
                 .map(|cells| match cells {
-                    Cells::Stored(leaf) => Ok(cursor::open(&pass, group, leaf, batch)),
-                    Cells::Constant(cell) => Err(cell.as_str()),
+                    Cells::Stored(leaf) => cursor::open(&pass, group, leaf, batch),
+                    Cells::Constant(cell) => Box::new(cell.clone()),
                 })
                 .collect();
             for row in rows.by_ref().take(group.rows) {
                 if !is_wanted(row) {
-                    cursors.iter_mut().flatten().try_for_each(|cursor| cursor.bytes().map(drop))?;
+                    cursors.iter_mut().try_for_each(|cursor| cursor.bytes().map(drop))?;
                     continue;
                 }
                 let mut cells: Vec<&str> = spare;
                 let mut bytes = 0;
                 for cursor in &mut cursors {
-                    let cell = match cursor {
-                        Ok(cursor) => cursor.text()?,
-                        Err(constant) => constant,
-                    };
+                    let cell = cursor.text()?;
                     bytes += cell.len();
                     cursor::check_row(bytes)?;
                     cells.push(cell);

@@ -103,6 +103,32 @@ fn version_0_7_reads_times_in_utc() {
 }
 
 #[test]
+fn a_zone_that_is_not_used_is_named() {
+    assert!(open("times").remarks().is_empty());
+    let said = open_for("times", &released()).remarks().concat();
+    assert!(said.contains("are read in UTC (a model trained anew"), "{said}");
+
+    let unknown = open("unknown_zone");
+    assert_eq!(lines(&unknown).unwrap()[1], "1970-01-01 00:00:00+00:00");
+    assert!(unknown.remarks()[0].contains("read in UTC (the zone `Mars/Olympus` is unknown"));
+
+    let zones = open("zones");
+    assert_eq!(lines(&zones).unwrap()[1], "1970-01-01 00:00:00+00:00,1970-01-01 01:00:00+01:00");
+    assert!(zones.remarks().is_empty());
+    assert_eq!(open_for("zones", &released()).remarks().len(), 1);
+}
+
+#[test]
+fn a_partition_by_strings_of_digits_holds_text() {
+    for (folder, is_text) in [("zip=10115", true), ("other=01", true), ("other=10", false)] {
+        let expected = Expected { partition_depth: 1, ..Expected::default() };
+        let path = Path::new(folder).join("0.parquet");
+        let file = ParquetFile::from_bytes(&path, bytes("without_zip"), &expected).unwrap();
+        assert_eq!(file.types().any(|(_, found)| found == ColumnType::Text), is_text, "{folder}");
+    }
+}
+
+#[test]
 fn lists_are_json_arrays_and_a_null_is_no_empty_list() {
     let labels = [
         "tags,numbers,hot,bits,label",
@@ -177,7 +203,6 @@ fn a_refusal_gives_its_reason() {
         |footer: &[u8]| [MAGIC, footer, &(footer.len() as u32).to_le_bytes(), MAGIC].concat();
     assert_refused(bytes("plants")[..900].to_vec(), "cut short");
     assert_refused(b"PARE\0\0\0\0PARE".to_vec(), "encrypted");
-    assert_refused(bytes("unknown_zone"), "`Mars/Olympus` is unknown");
     assert_refused(bytes("long_row"), "bytes in one row");
     assert_refused(bytes("long_list"), "unpacks to more");
     assert_refused(bytes("long_prefixes"), "unpacks to more");

@@ -119,8 +119,13 @@ impl Sheet {
         Ok(())
     }
 
+    /// Whether the user says that a column has categories.
+    pub(super) fn is_named_categorical(&self, column: usize) -> bool {
+        self.declared.categorical.iter().any(|name| self.find(name) == Some(column))
+    }
+
     pub(super) fn declared_type(&self, column: usize) -> Option<ColumnType> {
-        if self.declared.categorical.iter().any(|name| self.find(name) == Some(column)) {
+        if self.is_named_categorical(column) {
             return Some(ColumnType::Category);
         }
         self.parsed.declared_type(column)

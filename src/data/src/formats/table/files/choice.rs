@@ -223,6 +223,14 @@ fn is_split(name: &str) -> bool {
     TRAIN_NAMES.iter().chain(&TEST_NAMES).any(|split| name.eq_ignore_ascii_case(split))
 }
 
+/// The name of a part without its number. Empty if its writer has chosen it.
+fn table_of_part(stem: &str) -> &str {
+    let unnumbered =
+        stem.trim_end_matches(|sign: char| sign.is_ascii_digit() || BREAKS.contains(&sign));
+    let table = Shard::from_stem(stem).map_or(unnumbered, |shard| shard.table);
+    if table == "part" || stem.split('.').any(is_generated) { "" } else { table }
+}
+
 /// The files that may be tables, sorted by path. Shards are one table.
 fn candidates(root: &Path, files: &[ListedFile], hints: &Hints) -> Vec<Candidate> {
     let mut tables = Vec::<Candidate>::new();
@@ -238,22 +246,28 @@ fn candidates(root: &Path, files: &[ListedFile], hints: &Hints) -> Vec<Candidate
         let mut file = TableFile::within(root, &file.name, &file.location);
         let may_be_part =
             hints.behaviour().joins_partitions && name.confidence == Confidence::Parquet;
-        if may_be_part {
+        // Folders that each hold their own splits are folds, and share their rows.
+        if may_be_part && !name.stem.split(|letter: char| !letter.is_alphabetic()).any(is_split) {
             file.partition_depth = partitions(path.as_ref()).count();
         }
         let folder = path.rsplitn(file.partition_depth + 2, '/').nth(file.partition_depth + 1);
         let folder = folder.unwrap_or_default().to_owned();
         let mut shard = Shard::from_stem(&name.stem);
-        if file.partition_depth > 0 || (may_be_part && is_generated(&name.stem)) {
-            // Only the name of a split sets a part apart.
-            let table = name.stem.split(BREAKS).find(|word| is_split(word)).unwrap_or_default();
-            shard = Some(Shard { table, count: None });
+        let is_partition = file.partition_depth > 0;
+        if is_partition || (may_be_part && is_generated(&name.stem)) {
+            shard = Some(Shard { table: table_of_part(&name.stem), count: None });
         }
         if hints.behaviour().joins_shards
             && let Some(shard) = shard
             && (name.confidence != Confidence::Possible || shard.count.is_some())
         {
-            let key = (folder.clone(), shard.table.to_owned(), shard.count, name.ending.clone());
+            let key = (
+                folder.clone(),
+                is_partition,
+                shard.table.to_owned(),
+                shard.count,
+                name.ending.clone(),
+            );
             let first = *sharded.entry(key).or_insert(tables.len());
             if let Some(first) = tables.get_mut(first) {
                 first.table.push(file);
@@ -270,12 +284,15 @@ fn candidates(root: &Path, files: &[ListedFile], hints: &Hints) -> Vec<Candidate
     let outermost = tables.iter().filter(|table| table.is_sure()).map(Candidate::depth).min();
     let has_train = tables.iter().any(|table| table.rank(&TRAIN_NAMES).is_some());
     for table in tables.iter_mut().filter(|table| table.is_sure()) {
-        let (outer, mut last) = table.folder.rsplit_once('/').unwrap_or(("", &table.folder));
-        if hints.behaviour().joins_partitions {
-            // pandas and Spark write a folder where they are given the name of a file.
-            last = last.trim_end_matches(".parquet");
-        }
-        if is_split(last) && Some(table.depth()) == outermost {
+        let (outer, last) = table.folder.rsplit_once('/').unwrap_or(("", &table.folder));
+        // pandas and Spark write a folder where they are given the name of a file.
+        let stem = last.trim_end_matches(".parquet");
+        let is_nameless = table.table.first().partition_depth > 0 && table.name.stem.is_empty();
+        let is_file = hints.behaviour().joins_partitions && (stem != last || is_nameless);
+        if is_file && is_split(stem) && Some(table.depth() - 1) <= outermost {
+            table.name.stem = stem.to_lowercase();
+            table.folder = outer.to_owned();
+        } else if is_split(last) && Some(table.depth()) == outermost {
             if !has_train && table.rank(&TEST_NAMES).is_none() {
                 table.name.stem = last.to_lowercase();
             }
@@ -299,7 +316,9 @@ fn is_twin(one: &Candidate, other: &Candidate) -> bool {
 fn only<'a>(path: &Path, tables: &'a [Candidate]) -> Result<&'a Candidate, DataError> {
     let mut found = best(tables, |table| {
         let is_test = table.rank(&TEST_NAMES).is_some();
-        (!is_test).then(|| (table.name.confidence.max(Confidence::Other), table.depth()))
+        (!is_test).then(|| {
+            (table.name.confidence.max(Confidence::Other), table.path.matches('/').count())
+        })
     });
     found.sort_by_key(|table| table.name.confidence);
     match &found[..] {

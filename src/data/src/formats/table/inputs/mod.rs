@@ -152,7 +152,7 @@ fn each_column<T: Send + Sync>(
 
 /// The numbers in these rows; `None` for a column of texts.
 fn numbers(sheet: &Sheet, column: usize, rows: &[usize]) -> Option<Fitted<f64>> {
-    if holds_codes(sheet, column) || !holds_numbers(sheet, column) {
+    if !holds_numbers(sheet, column) {
         return None;
     }
     if is_row_id(sheet, column) {
@@ -186,7 +186,9 @@ impl<'a> Sample<'a> {
 /// One profile for numbers or categories, and one for each part of a date that varies.
 fn profiles(sheet: &Sheet, column: usize, rows: &Sample<'_>, hints: &Hints) -> Fitted<Profile> {
     let name = &sheet.names()[column];
-    if let Some(found) = numbers(sheet, column, &rows.some) {
+    let are_codes = sheet.is_named_categorical(column)
+        || (holds_codes(sheet, column) && fits_categories(sheet, column, &rows.some));
+    if !are_codes && let Some(found) = numbers(sheet, column, &rows.some) {
         let mut found = found?;
         // The rows that were not sampled may have the extremes.
         let all = rows.all.iter().filter_map(|&row| sheet.number(row, column));
@@ -201,8 +203,11 @@ fn profiles(sheet: &Sheet, column: usize, rows: &Sample<'_>, hints: &Hints) -> F
     let first =
         rows.by_hash.iter().map(|&row| sheet.text(row, column)).filter(|text| !text.is_empty());
     let first: Vec<&str> = first.take(MAX_DATES).collect();
-    let parts = DatePart::all_of(&first, hints.date_order);
-    let (Some(parts), false) = (parts, sheet.is_categorical(column)) else {
+    let parts = DatePart::all_of(&first, hints.date_order).or_else(|| {
+        DatePart::of_quarters(&first)
+            .filter(|_| hints.keeps_types() && !fits_categories(sheet, column, &rows.some))
+    });
+    let (Some(parts), false) = (parts, are_codes) else {
         return Profile::of_texts(name, texts).map(|profile| vec![profile]).map_err(|reason| {
             let wording = free_text::Wording::new(first.iter().copied());
             if wording.is_some_and(|wording| wording.is_varied) { PHRASES } else { reason }
@@ -220,19 +225,34 @@ fn profiles(sheet: &Sheet, column: usize, rows: &Sample<'_>, hints: &Hints) -> F
 /// One input for numbers, or one for each of a few categories.
 fn standardised(sheet: &Sheet, column: usize, rows: &[usize]) -> Fitted<Column> {
     let name = &sheet.names()[column];
-    if let Some(numbers) = numbers(sheet, column, rows) {
+    let are_codes = sheet.is_named_categorical(column)
+        || (holds_codes(sheet, column) && few_texts(sheet, column, rows).is_some());
+    if !are_codes && let Some(numbers) = numbers(sheet, column, rows) {
         return Column::of(name, None, &numbers?).map(|column| vec![column]).ok_or(CONSTANT);
     }
-    let texts: BTreeSet<&str> = rows.iter().map(|&row| sheet.text(row, column)).collect();
-    if texts.len() > FEW_TEXTS || texts.len() * 2 > rows.len() {
-        return Err(VARIED);
-    }
     let mut inputs = Vec::new();
-    for text in texts {
+    for text in few_texts(sheet, column, rows).ok_or(VARIED)? {
         let indicator = rows.iter().map(|&row| f64::from(sheet.text(row, column) == text));
         inputs.extend(Column::of(name, Some(text), &Vec::from_iter(indicator)));
     }
     if inputs.is_empty() { Err(CONSTANT) } else { Ok(inputs) }
+}
+
+/// The different texts in these rows, if each can have an input.
+fn few_texts<'a>(sheet: &'a Sheet, column: usize, rows: &[usize]) -> Option<BTreeSet<&'a str>> {
+    let texts = BTreeSet::from_iter(rows.iter().map(|&row| sheet.text(row, column)));
+    (texts.len() <= FEW_TEXTS && texts.len() * 2 <= rows.len()).then_some(texts)
+}
+
+/// Whether at least half of the filled cells in these rows would get a category.
+fn fits_categories(sheet: &Sheet, column: usize, rows: &[usize]) -> bool {
+    let cells = rows.iter().map(|&row| sheet.text(row, column));
+    let Ok(Profile::Categories { texts, .. }) = Profile::of_texts("", cells.clone()) else {
+        return false;
+    };
+    let kept = BTreeSet::from_iter(texts.iter().take(MAX_CATEGORIES).map(String::as_str));
+    let filled = cells.filter(|cell| !cell.is_empty());
+    filled.clone().filter(|cell| kept.contains(cell)).count() * 2 >= filled.count()
 }
 
 /// Whether a column is declared to hold categories, or strings of digits that recur as categories do.

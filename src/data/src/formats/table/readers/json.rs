@@ -274,15 +274,14 @@ impl<'a> Objects<'a> {
         if let Some(name) = needed.or(nested.first())
             && (needed.is_some() || is_wrapped)
         {
-            let may_be_labels =
-                needed.is_some() && expected.task.is_classification() && !expected.is_question;
-            let advice = if may_be_labels {
-                "; if they are several labels, learn them as such (--task multilabel)"
-            } else {
-                ""
-            };
-            let reason =
-                format!("`{}` holds JSON lists or objects; {FLAT_ROWS}{advice}", shown(name));
+            let mut reason = format!("`{}` holds JSON lists or objects; {FLAT_ROWS}", shown(name));
+            if needed.is_some() && !expected.is_question {
+                if expected.task.is_classification() {
+                    reason +=
+                        "; if they are several labels, learn them as such (--task multilabel)";
+                }
+                reason += "; or learn another column (--target COLUMN)";
+            }
             return Err(refused(self.file, reason));
         }
 

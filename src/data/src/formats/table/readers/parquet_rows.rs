@@ -128,7 +128,7 @@ fn table_of(parquet: &ParquetFile, records: Records) -> Parsed {
     });
     Parsed {
         types: parquet.types().collect(),
-        remarks: parquet.remark().into_iter().chain(photos).collect(),
+        remarks: parquet.remarks().into_iter().chain(photos).collect(),
         ..Parsed::of_rows(header, records, b',')
     }
 }

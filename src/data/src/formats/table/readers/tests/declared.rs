@@ -109,6 +109,72 @@ fn partitions_are_the_table_that_was_written() {
     assert!(asked.unwrap() > 0);
 }
 
+fn copies(original: &str, names: &str) -> tempfile::TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    for name in names.split(' ') {
+        let file = folder.path().join(format!("{name}.parquet"));
+        fs::create_dir_all(file.parent().unwrap()).unwrap();
+        fs::copy(fixture(original), file).unwrap();
+    }
+    folder
+}
+
+#[test]
+fn folds_and_unrelated_tables_are_no_partitions() {
+    let folds = "fold=0/train fold=0/test fold=1/train fold=1/test";
+    for (original, names, reason) in [
+        ("plants.parquet", folds, "several tables"),
+        ("plants.parquet", "dt=1/customers dt=1/customers_scaled", "several tables"),
+        ("plants.parquet", "dt=1/customers-0 dt=1/customers_scaled-0", "several tables"),
+        ("masks.parquet", folds, "another data set"),
+    ] {
+        let said = Data::open(copies(original, names).path().to_str().unwrap()).unwrap_err();
+        assert!(said.to_string().contains(reason), "{names}: {said}");
+    }
+}
+
+/// The first input of a table whose first column has these cells.
+fn first_input(header: &str, cell: fn(usize) -> String, hints: &Hints) -> crate::Column {
+    let rows = (0..200).map(|at| format!("{},{}.5,{}\n", cell(at * at % 307), at * 7 % 61, at % 2));
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, format!("{header},x,c#label\n{}", String::from_iter(rows))).unwrap();
+    let source = Source::Csv { path: file.path().to_owned(), label: None };
+    source.read_with(&Reading::default(), hints, &mut |_, _| {}).unwrap().table()[0].clone()
+}
+
+#[test]
+fn categories_that_lose_most_rows_are_numbers_or_dates_unless_the_user_names_them() {
+    let mut hints = Hints::default();
+    let number = |at: usize| at.to_string();
+    for is_detailed in [false, true] {
+        hints.is_detailed = is_detailed;
+        let input = first_input("D#v", number, &hints);
+        assert_eq!((&*input.name, input.text), ("v", None));
+        assert!(first_input("D#v", |at| (at % 5).to_string(), &hints).text.is_some());
+    }
+    let day = |at: usize| format!("{}-03-04", 1700 + at);
+    assert_eq!(first_input("D#v", day, &hints).name, "v (year)");
+
+    hints.declared.categorical = vec!["v".to_owned()];
+    assert_eq!(first_input("D#v", number, &hints).name, "x");
+    assert_eq!(first_input("D#v", day, &hints).name, "x");
+}
+
+#[test]
+fn many_quarters_are_dates() {
+    let hints = Hints { is_detailed: true, ..Hints::default() };
+    let quarter = |at: usize| format!("{}Q{}", 1940 + at / 4, at % 4 + 1);
+    assert_eq!(first_input("q", quarter, &hints).name, "q (year, of quarters)");
+    assert!(first_input("q", |at| format!("2020Q{}", at % 4 + 1), &hints).text.is_some());
+    assert_eq!(first_input("q", quarter, &Hints { rules: Rules::V07, ..hints }).name, "x");
+}
+
+#[test]
+fn a_vector_that_is_named_as_a_label_is_refused_with_its_cure() {
+    let rows = "{\"x\":1,\"y\":[[1.0,2.0]],\"sold\":2}\n".repeat(3);
+    assert!(parsed(&rows, &Hints::default()).unwrap_err().to_string().contains("--target COLUMN"));
+}
+
 #[test]
 fn shards_and_partitions_are_joined_whatever_their_writer_calls_them() {
     let uuid = "12cbd30b4b274c8d84912caf969f5087";
@@ -116,15 +182,16 @@ fn shards_and_partitions_are_joined_whatever_their_writer_calls_them() {
         ("data_0 data_1 data_12", 180, 0),
         (&format!("{uuid}-0 {uuid}-1"), 120, 0),
         ("t/a=x%2Fy/b=1/data_0 t/a=__HIVE_DEFAULT_PARTITION__/b=2/part.0", 120, 0),
-        ("a=1/train a=1/test a=2/train a=2/test", 120, 120),
+        ("a=1/plants a=2/plants a=2/plants_2", 180, 0),
+        (&format!("a=1/{uuid}.snappy a=2/part-00000-{uuid}.c000.snappy"), 120, 0),
+        ("v=1/train v=1/test", 60, 60),
+        ("data seed=1/predictions seed=2/predictions", 60, 0),
+        ("train.parquet/soil=1/0 train.parquet/soil=2/0 test", 120, 60),
+        ("train/soil=1/0 train/soil=2/0 test", 120, 60),
+        ("train test.parquet/soil=1/0 test.parquet/soil=2/0", 60, 120),
         ("train.parquet/a=1/0 train.parquet/a=2/0 test.parquet/a=1/0", 120, 60),
     ] {
-        let folder = tempfile::tempdir().unwrap();
-        for name in names.split(' ') {
-            let file = folder.path().join(format!("{name}.parquet"));
-            fs::create_dir_all(file.parent().unwrap()).unwrap();
-            fs::copy(fixture("plants.parquet"), file).unwrap();
-        }
+        let folder = copies("plants.parquet", names);
         let data = Data::open(folder.path().to_str().unwrap()).unwrap();
         assert_eq!(data.sample_count(), train + test, "{names}");
         assert!(test == 0 || data.shape().test as usize == test, "{names}");
@@ -151,6 +218,12 @@ fn the_sample_and_the_blocks_of_long_shards_have_their_types() {
 fn a_file_of_photos_is_a_set_of_its_column_image() {
     let data = read_fixture("masks.parquet", &Hints::default()).unwrap();
     assert!(data.are_images() && data.found().unwrap().contains("left out: mask"));
+    let column = "the photos are read from the column `image`, not from mask";
+    assert!(data.found().unwrap().contains(column));
+    assert_eq!(
+        crate::ImageList::open(&fixture("masks.parquet")).unwrap().remark().unwrap(),
+        column
+    );
     assert_ne!(data.id(), read_fixture("masks.parquet", &released()).unwrap().id());
 
     let absent = Hints { label: Some("colour".to_owned()), ..Hints::default() };
