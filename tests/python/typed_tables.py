@@ -65,7 +65,7 @@ def write(frame):
 
 def run(*words):
     homes = dict.fromkeys(["XDG_CACHE_HOME", "XDG_STATE_HOME"], os.getcwd())
-    done = subprocess.run(words, env=os.environ | homes, input="", text=True, capture_output=True)
+    done = subprocess.run(words, check=False, env=os.environ | homes, input="", text=True, capture_output=True)
     assert done.returncode == 0, (words, done.stderr)
     return done.stdout
 

@@ -120,8 +120,7 @@ impl DatePart {
 
     /// A number that grows with the date and the time of day, in this part's order of day and month.
     pub(crate) fn moment(self, cell: &str) -> Option<f64> {
-        let [year, month, day, _, hour] =
-            parse(cell, self.is_day_first)?.map(Option::unwrap_or_default);
+        let [year, month, day, _, hour] = self.parts(cell)?.map(Option::unwrap_or_default);
         let mut moment = f64::from(((year * 13 + month) * 32 + day) * 24 + hour);
 
         let clock = cell.split_once(':').map_or("", |(_, clock)| clock);
@@ -136,8 +135,11 @@ impl DatePart {
 
     /// `None` if the cell is no date, and `Some(None)` if it is one without this part.
     pub(crate) fn read(self, cell: &str) -> Option<Option<f64>> {
-        let parts = if self.is_quarterly { quarter(cell) } else { parse(cell, self.is_day_first) };
-        parts.map(|parts| parts[self.part].map(f64::from))
+        self.parts(cell).map(|parts| parts[self.part].map(f64::from))
+    }
+
+    fn parts(self, cell: &str) -> Option<[Option<u32>; 5]> {
+        if self.is_quarterly { quarter(cell) } else { parse(cell, self.is_day_first) }
     }
 }
 

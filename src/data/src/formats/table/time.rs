@@ -67,7 +67,9 @@ impl Clock {
             rows.filter(|row| sheet.number(*row, column).is_none())
                 .map(|row| sheet.text(row, column)),
         );
-        Self { column, dates: DatePart::all_of(&cells, hints.date_order).map(|parts| parts[0]) }
+        let parts =
+            DatePart::all_of(&cells, hints.date_order).or_else(|| DatePart::of_quarters(&cells));
+        Self { column, dates: parts.map(|parts| parts[0]) }
     }
 
     /// For each row, the rank of its group in time.

@@ -132,7 +132,8 @@ fn in_time(column: &str) -> Hints {
 
 #[test]
 fn rows_in_time_are_tested_and_validated_on_later_ones() {
-    let stamps: [fn(usize) -> String; 5] = [
+    let stamps: [fn(usize) -> String; 6] = [
+        |step| format!("{}Q{}", 1990 + step / 4, 1 + step % 4),
         |step| format!("{}", 1_700_000_000 + 60 * step),
         |step| format!("2024-{:02}-{:02}", 1 + step / 28, 1 + step % 28),
         |step| format!("{}/{}/2024", 1 + step % 28, 1 + step / 28),
