@@ -141,16 +141,19 @@ fn calibrate(
         return Ok(renew_start(work.select(Run { data, ..run }, settings, Stage::Train)?)?);
     }
 
-    // Trials from the initial weights would reward learning the held-out samples by heart, so they start from scratch.
-    let start = run.start.take();
-    run.spec.start = None;
-    run = work.select(run, settings, Stage::Train)?;
     if run.spec.network.layers.is_convolutional() {
+        run = work.select(run, settings, Stage::Train)?;
         run.spec.limit_calibration(initial);
-    } else {
-        run.spec.set_target(run.spec.target().clone().no_surer_than(initial));
+        return Ok(renew_start(run)?);
     }
-    Ok(renew_start(Run { start, ..run })?)
+
+    // Trials from the initial weights choose the length. They know their held-out samples, so trials from scratch calibrate.
+    let scratch =
+        Run { spec: Spec { start: None, ..run.spec.clone() }, data: run.data.clone(), start: None };
+    let found = work.select(scratch, settings, Stage::Train)?.spec.target().clone();
+    run = work.select(run, settings, Stage::Train)?;
+    run.spec.set_target(found.no_surer_than(initial));
+    Ok(renew_start(run)?)
 }
 
 /// The calibration of version 0.7.0. Trials may hold out what the initial model knows, so they cannot make it surer.
