@@ -106,21 +106,7 @@ pub(super) fn choose(
     }
 
     let mut roles = roles(footer, &Start { pass, groups: &footer.groups }, expected)?;
-    for (depth, (key, value)) in partitions(file).enumerate() {
-        let name = percent_decoded(key).into_owned();
-        // A single partition may be named, if its column is asked for.
-        let is_wanted = depth < expected.partition_depth || expected.needs(&name);
-        if is_wanted
-            && expected.behaviour.joins_partitions
-            && roles.iter().all(|(other, _)| *other != name)
-        {
-            // Without a known place it comes first, where it does not pass for the label.
-            let place = |name: &str| described.get(name).map(|(at, _)| at);
-            let before = roles.iter().rposition(|(other, _)| place(other) < place(&name));
-            let value = percent_decoded(if value == NULL_FOLDER { "" } else { value });
-            roles.insert(before.map_or(0, |at| at + 1), (name, Role::Partition(value.into())));
-        }
-    }
+    add_partitions(&mut roles, file, expected, |name| described.get(name).map(|(at, _)| *at));
 
     let image = roles.iter().position(|(name, role)| {
         expected.behaviour.prefers_image_column
@@ -159,6 +145,29 @@ pub(super) fn choose(
 
     columns.set_nulls(expected);
     Ok(columns)
+}
+
+/// Adds the columns that the folders above `file` stand for. `place` gives a column's index in the original table.
+fn add_partitions(
+    roles: &mut Vec<(String, Role)>,
+    file: &Path,
+    expected: &Expected,
+    place: impl Fn(&str) -> Option<usize>,
+) {
+    for (depth, (key, value)) in partitions(file).enumerate() {
+        let name = percent_decoded(key).into_owned();
+        // A single partition may be named, if its column is asked for.
+        let is_wanted = depth < expected.partition_depth || expected.needs(&name);
+        if is_wanted
+            && expected.behaviour.joins_partitions
+            && roles.iter().all(|(other, _)| *other != name)
+        {
+            // Without a known place it comes first, where it does not pass for the label.
+            let before = roles.iter().rposition(|(other, _)| place(other) < place(&name));
+            let value = percent_decoded(if value == NULL_FOLDER { "" } else { value });
+            roles.insert(before.map_or(0, |at| at + 1), (name, Role::Partition(value.into())));
+        }
+    }
 }
 
 /// The stored columns by their names.
