@@ -52,14 +52,36 @@ function paint(context, lines) {
   }
 }
 
+/**
+ * @param {CanvasRenderingContext2D} context A picture with some ink on black.
+ * @returns {number[]}
+ */
+function centreOfMass(context) {
+  const { width, height } = context.canvas;
+  const { data } = context.getImageData(0, 0, width, height);
+  let [mass, x, y] = [0, 0, 0];
+  for (let pixel = 0; pixel < width * height; pixel += 1) {
+    const ink = data[4 * pixel];
+    mass += ink;
+    x += ink * ((pixel % width) + 0.5);
+    y += ink * (Math.floor(pixel / width) + 0.5);
+  }
+  return [x / mass, y / mass];
+}
+
 /** Dense layers know digits only at the usual place and size. */
 function askAboutDrawing() {
   const ranges = [0, 1].map((axis) => strokes.flat().map((point) => point[axis])).map((all) => [Math.min(...all), Math.max(...all)]);
   const scale = (pad.width * BOX) / SIDE / Math.max(1, ...ranges.map(([low, high]) => high - low));
-  /** @param {number[]} point */
-  const centred = (point) => ranges.map(([low, high], axis) => pad.width / 2 + scale * (point[axis] - (low + high) / 2));
   const copy = /** @type {HTMLCanvasElement} */ (pad.cloneNode());
-  paint(/** @type {CanvasRenderingContext2D} */ (copy.getContext('2d')), strokes.map((line) => line.map(centred)));
+  const context = /** @type {CanvasRenderingContext2D} */ (copy.getContext('2d'));
+  /** @param {number[]} centre The point of the drawing that goes into the middle. */
+  const paintAround = (centre) => paint(context, strokes.map((line) => line.map((point) => point.map((at, axis) => pad.width / 2 + scale * (at - centre[axis])))));
+
+  // MNIST's digits are centred by their mass, which only a first painting shows.
+  const middle = ranges.map(([low, high]) => (low + high) / 2);
+  paintAround(middle);
+  paintAround(centreOfMass(context).map((at, axis) => middle[axis] + (at - pad.width / 2) / scale));
   copy.toBlob(ask);
 }
 
