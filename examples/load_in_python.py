@@ -12,7 +12,7 @@ within a sample that rounding decides.
 The network is: where the spec asks for it, subtract each image's mean and scale the rest to mean
 square 1; write the label over the first pixels, or before them where labels have slots of
 their own; scale the row to mean square 1; then for each layer h = relu(W x + b), goodness =
-sum(h^2), and h scaled to mean square 1 goes up. With shards, each group of neurons is scaled by
+sum(h^2), and h scaled to mean square 1 goes up (with `--goodness activities`: sum(h), and mean 1). With shards, each group of neurons is scaled by
 itself. A network trained for the softmax objective has no label in its input: its heads' answers
 are summed over all layers, or the last one's is taken. With batch normalisation (and so with
 convolutions) a layer is: product, pooling, running mean and variance, bias, ReLU; the last head
@@ -84,19 +84,23 @@ def read_idx(folder, stem):
     sys.exit(f"{folder}: there is no {stem}, packed or not")
 
 
-def scaled(x, groups=1):
-    """Each group of each row with mean square 1; rows of zeros stay zero."""
+def scaled(x, groups=1, power=2):
+    """Each group of each row with mean square 1, or with mean 1 for a power of 1; rows of zeros stay zero."""
     parts = x.reshape(len(x), groups, -1)
-    rms = np.sqrt((parts**2).mean(axis=2, keepdims=True))
+    rms = (parts**power).mean(axis=2, keepdims=True) ** (1 / power)
     return (parts / np.where(rms > 0, rms, 1)).reshape(x.shape)
 
 
-def pass_up(x, layers, shards):
+POWERS = {"squares": 2, "activities": 1}
+
+
+def pass_up(x, layers, network):
     """The goodness (one per image) and the outputs of every layer."""
+    power = POWERS[network.get("contrast", {}).get("goodness", "squares")]
     for weight, bias in layers:
         h = np.maximum(x @ weight.T + bias, 0)
-        x = scaled(h, shards)
-        yield (h**2).sum(axis=1), x
+        x = scaled(h, network["shards"], power)
+        yield (h**power).sum(axis=1), x
 
 
 def convolved(x, weight, pools):
@@ -199,20 +203,20 @@ def scores(images, network, tensors):
         logits = np.mean([by_maps(prepared(it), network, get) for it in seen], axis=0)
         return logits, logits
     if network["objective"] == "softmax":
-        outputs = [out for _, out in pass_up(prepared(x), layers, network["shards"])]
+        outputs = [out for _, out in pass_up(prepared(x), layers, network)]
         logits = [out @ head.T for out, head in zip(outputs, heads)]
         return np.mean(logits, axis=0), logits[-1]
     first = 1 if len(layers) > 1 else 0
     if network["label_embedding"] == "append":
         x = np.pad(x, ((0, 0), (classes, 0)))
     x[:, :classes] = strength / classes
-    outputs = [out for _, out in pass_up(scaled(x), layers, network["shards"])]
+    outputs = [out for _, out in pass_up(scaled(x), layers, network)]
     logits = sum(out @ head.T for out, head in zip(outputs[first:], heads[first:]))
     goodness = []
     for label in range(classes):
         x[:, :classes] = 0
         x[:, label] = strength
-        good = [good for good, _ in pass_up(scaled(x), layers, network["shards"])]
+        good = [good for good, _ in pass_up(scaled(x), layers, network)]
         goodness.append(sum(good[first:]))
     return logits, np.transpose(goodness)
 

@@ -19,10 +19,10 @@ def averaged(x, most):
     return F.adaptive_avg_pool2d(x, [min(most, side) for side in x.shape[2:]]) if x.dim() == 4 else x
 
 
-def scaled(x, groups=1):
-    """Each group of each row with mean square 1."""
+def scaled(x, groups=1, power=2):
+    """Each group of each row with mean square 1, or with mean 1 for a power of 1."""
     parts = x.unflatten(1, (groups, -1))
-    return (parts * (parts.square().mean(2, keepdim=True) + 1e-12).rsqrt()).flatten(1)
+    return (parts * (parts.pow(power).mean(2, keepdim=True) + 1e-12).pow(-1 / power)).flatten(1)
 
 
 class Model(torch.nn.Module):
@@ -64,11 +64,12 @@ class Model(torch.nn.Module):
 
     def by_rows(self, x, first):
         """The logits and the goodness of each layer from `first` on."""
+        power = {"squares": 2, "activities": 1}[self.net.get("contrast", {}).get("goodness", "squares")]
         for i in range(len(self.net["layers"]) - 1):
             h = F.linear(x, getattr(self, f"layers_{i}_weight"), getattr(self, f"layers_{i}_bias")).relu()
-            x = scaled(h, self.net["shards"])
+            x = scaled(h, self.net["shards"], power)
             if i >= first:
-                yield F.linear(x, getattr(self, f"heads_{i}_weight")), h.square().sum(1)
+                yield F.linear(x, getattr(self, f"heads_{i}_weight")), h.pow(power).sum(1)
 
     def forward(self, images):
         net, x, classes, (h, w) = self.net, images.float() / 255, len(self.classes), images.shape[2:]

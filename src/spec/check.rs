@@ -61,6 +61,10 @@ impl SpecBuilder {
             ("objective", self.objective == Some(Objective::Goodness)),
             ("classifier", self.classifier == Some(Classifier::Goodness)),
             ("negatives", self.negatives.is_some_and(|negatives| negatives != Negatives::None)),
+            ("goodness", self.goodness.is_some()),
+            ("loss", self.loss.is_some()),
+            ("threshold", self.threshold.is_some()),
+            ("symba_alpha", self.symba_alpha.is_some()),
             ("recipe", self.recipe == Some(Preset::Paper)),
             ("placement", self.placement == Some(Placement::Federated)),
             ("balance", self.balance == Some(true)),
@@ -204,7 +208,10 @@ impl SpecBuilder {
         let problem = Problem::Input { input, data: spec.data.clone() };
         require(network.layers == fitting, "layers", layers, problem)?;
 
-        if let Err(error) = network.check() {
+        // A spec cannot tell a typed default from none.
+        let variant =
+            network.layers.contrast().check_effect(network.objective, self.given_variant());
+        if let Err(error) = network.check().and(variant) {
             let setting = setting_of(&error);
             return Err(SpecError {
                 setting,

@@ -173,6 +173,14 @@ fn ten_kills_with_short_chapters_and_older_negatives_change_nothing() {
     kill_ten_of(&spec);
 }
 
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn ten_kills_with_another_goodness_and_loss_change_nothing() {
+    let mut spec = placed("all-layers", 64, 1, 20);
+    spec.extend(["--goodness=activities", "--loss=symba"].map(str::to_owned));
+    kill_ten_of(&spec);
+}
+
 /// Four nodes, ten kills, and the dead ones are started again in the end.
 fn kill_ten_of(spec: &[String]) {
     let mut chance = Chance::from_env();

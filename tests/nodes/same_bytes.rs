@@ -71,6 +71,13 @@ fn u4_with_adaptive_negatives() {
     check(&["--wire=u4", "--negatives=adaptive", "--negative-temperature=3"]);
 }
 
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn other_goodness_and_loss() {
+    check(&["--goodness=activities", "--threshold=0.5", "--shards=2"]);
+    check(&["--loss=symba", "--symba-alpha=6", "--products=i8"]);
+}
+
 /// A run of 36 steps in chapters of 4: long enough for tables of three layers ago.
 const SHORT: &[&str] = &[
     "--data=digits:600+100",

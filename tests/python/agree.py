@@ -25,6 +25,8 @@ import load_in_python  # noqa: E402
 MODELS = {
     "dense, goodness": ["--layers", "784,100,100", "--shards", "2"],
     "dense, by goodness": ["--layers", "784,200,200", "--classifier", "goodness"],
+    "activities": ["--layers", "784,100,100", "--shards", "2", "--goodness", "activities"],
+    "SymBa, by the goodness of activities": ["--layers", "784,200,200", "--loss", "symba", "--goodness", "activities", "--classifier", "goodness"],
     "three layers, by goodness": ["--layers", "784,200,200,200", "--classifier", "goodness"],
     "dense, softmax": ["--layers", "784,100,100", "--objective", "softmax"],
     "convolutional": ["--layers", "1x28x28,8c3p2+16c3,16c3,40", "--objective", "softmax", "--head", "mlp", "--whiten",

@@ -69,6 +69,7 @@ mod spec;
 mod target;
 #[cfg(test)]
 mod tests;
+mod variants;
 
 #[doc(hidden)]
 pub use backbone::{
@@ -95,6 +96,8 @@ pub use network::{
 #[doc(hidden)]
 pub use network::{Fit, HeldOut, Member};
 #[doc(hidden)]
+pub use network::{LayerActivity, answer_and_observe};
+#[doc(hidden)]
 pub use numerics::bytes::{NumberFormat, byte_dot, floats_from_bytes, signed_bytes};
 #[doc(hidden)]
 pub use numerics::ridge::probe_score;
@@ -119,3 +122,4 @@ pub use target::Validation;
 pub use target::{
     Estimate, LabelMetrics, LabelSet, Metric, MetricValues, Metrics, NumberScale, Target,
 };
+pub use variants::{Contrast, Goodness, GoodnessLoss};

@@ -140,6 +140,7 @@ macro_rules! builder {
                 let NetworkSpec { $($($($network_field,)?)*)* steps: _ } = network.clone();
                 let products = network.layers.products();
                 let extensions = spec.extensions();
+                let (contrast, usual) = (network.layers.contrast(), ff::Contrast::default());
                 let has_jpeg_features = spec.form.backbone().is_some_and(|id| id.is_jpeg());
                 let all = Self {
                     $($($($name: Some(*$spec_field),)? $($name: Some($network_field),)?)*)*
@@ -150,6 +151,10 @@ macro_rules! builder {
                     task: (spec.task() != spec::Task::Classification).then(|| spec.task()),
                     label_columns: None,
                     ignore: None,
+                    goodness: (contrast.goodness != usual.goodness).then_some(contrast.goodness),
+                    loss: (contrast.loss != usual.loss).then_some(contrast.loss),
+                    threshold: (contrast.threshold != usual.threshold).then_some(contrast.threshold),
+                    symba_alpha: (contrast.alpha != usual.alpha).then_some(contrast.alpha),
                     categorical: None,
                     missing: None,
                     label_separator: None,

@@ -5,7 +5,7 @@
 use super::builder::{DEFAULT, SpecBuilder};
 use crate::{
     data::BYTE_CLASSES,
-    ff::{Architecture, Delta, NetworkSpec, Objective, Precision, Rounding},
+    ff::{Architecture, Contrast, Delta, NetworkSpec, Objective, Precision, Rounding},
     spec::{ActivationKind, SampleForm, Spec, bounds::SPEC_FORMAT},
 };
 
@@ -54,6 +54,7 @@ impl SpecBuilder {
         let usual = if is_plain || is_dense { Precision::F32 } else { Precision::I8 };
         network.layers = network.layers.bare().with_products(self.products.unwrap_or(usual));
         network.layers = network.layers.with_factored_moments(self.factored_moments == Some(true));
+        network.layers = network.layers.with_contrast(self.contrast());
 
         network.batch_size = self.batch_size_or(DEFAULT.batch_size, samples);
         let batch_size = network.batch_size.max(1) as u64;
@@ -99,6 +100,25 @@ impl SpecBuilder {
             rounding: Rounding::USUAL,
             start: None,
         }
+    }
+
+    fn contrast(&self) -> Contrast {
+        let mut contrast = Contrast::default();
+        contrast.goodness = self.goodness.unwrap_or(contrast.goodness);
+        contrast.loss = self.loss.unwrap_or(contrast.loss);
+        contrast.threshold = self.threshold.unwrap_or(contrast.threshold);
+        contrast.alpha = self.symba_alpha.unwrap_or(contrast.alpha);
+        contrast
+    }
+
+    /// Which settings of the goodness objective's variants are given, in the order of [`Contrast`]'s fields.
+    pub(crate) fn given_variant(&self) -> [bool; 4] {
+        [
+            self.goodness.is_some(),
+            self.loss.is_some(),
+            self.threshold.is_some(),
+            self.symba_alpha.is_some(),
+        ]
     }
 
     /// Federated peers must agree on a spec, so their numbers of samples do not cap the default.

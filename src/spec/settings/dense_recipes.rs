@@ -294,6 +294,7 @@ fn for_many_photos(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
 /// Whether the objective is goodness, or a setting is given that only goodness has.
 fn wants_goodness(given: &SpecBuilder) -> bool {
     let is_implied = given.classifier == Some(Classifier::Goodness)
+        || given.given_variant().contains(&true)
         || given.negatives.is_some_and(|negatives| negatives != Negatives::None)
         || given.label_embedding.is_some_and(|embedding| embedding != LabelEmbedding::None)
         || [given.label_strength, given.peer_normalization]

@@ -94,6 +94,23 @@ macro_rules! settings_table {
                 /// Make that probe the mean of this many fits, from 1 to 8. Each has up to 3,000 samples of its own.
                 probe_fits(N): usize, rule: "enough for all training photos; 1 with rare classes or --layers";
             }
+            "Variants of Forward-Forward" {
+                /// A layer's goodness: the sum of its squared outputs, or of its outputs.
+                /// Needs the goodness objective. The outputs are normalised by the same measure.
+                goodness(NAME): ff::Goodness, rule: "squares", inherited: true;
+
+                /// Push the goodness across a threshold (`hinton`), or positive above negative goodness (`symba`).
+                /// Needs the goodness objective.
+                loss(NAME): ff::GoodnessLoss, rule: "hinton", inherited: true;
+
+                /// Mean goodness of a unit that divides positive from negative samples.
+                /// Needs `--loss hinton`. Above 0, up to 1,000.
+                threshold(X): f32, rule: "1", inherited: true;
+
+                /// Scale of SymBa's loss; a larger one is content with a smaller margin.
+                /// Needs `--loss symba`. Above 0, up to 1,000.
+                symba_alpha(X): f32, rule: "4", inherited: true;
+            }
             "Fine-tuning" {
                 /// Fine-tune a pretrained network on the photos, with LoRA.
                 /// It takes minutes, and several machines share the work. They receive downscaled photos.

@@ -83,6 +83,10 @@ pub(super) fn inherit(
         inherited.task = None;
         inherited.adjust_logits = None;
     }
+    if typed.loss.is_some_and(|loss| loss != initial.network.layers.contrast().loss) {
+        inherited.threshold = None;
+        inherited.symba_alpha = None;
+    }
     if initial.network.layers.is_convolutional()
         && data.sample_kind() != SampleKind::Photos
         && typed.wants_convolutions(&data)

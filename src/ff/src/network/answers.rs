@@ -6,6 +6,7 @@
 use ndarray::{Array2, ArrayView2, Axis};
 
 use super::Layers;
+use super::activity::{LayerActivity, Response};
 use crate::limits::BYTE_CLASSES;
 use crate::numerics::Buffers;
 use crate::numerics::matrix::{argmax_rows, flat, flat_mut, rows};
@@ -111,6 +112,8 @@ struct Block {
     layers: Vec<Array2<f32>>,
     /// The pooled outputs of the groups with adapters so far.
     pooled: Array2<f32>,
+    /// Of each layer so far, if labels are tried.
+    responses: Vec<Response>,
 }
 
 enum Input {
@@ -132,6 +135,41 @@ pub fn answer<L: Layers>(
     tries_labels: bool,
     workers: &dyn Workers,
 ) -> Result<Answers, L::Error> {
+    collect_answers(layers, pixels, tries_labels, workers, |_| ())
+}
+
+/// As [`answer`] with all labels tried. With the goodness objective, `activity` gathers what each layer does with
+/// these images, whose true classes are `labels`.
+///
+/// # Errors
+/// If a layer cannot be loaded.
+///
+/// # Panics
+/// If an image is not as wide as the input, or has no label.
+pub fn answer_and_observe<L: Layers>(
+    layers: &mut L,
+    pixels: &Array2<f32>,
+    mut labels: &[Label],
+    activity: &mut Vec<LayerActivity>,
+    workers: &dyn Workers,
+) -> Result<Answers, L::Error> {
+    collect_answers(layers, pixels, true, workers, |block| {
+        let (own, later) = labels.split_at(block.images);
+        labels = later;
+        activity.resize_with(block.responses.len(), LayerActivity::default);
+        for (layer, response) in activity.iter_mut().zip(&block.responses) {
+            layer.add(response, own);
+        }
+    })
+}
+
+fn collect_answers<L: Layers>(
+    layers: &mut L,
+    pixels: &Array2<f32>,
+    tries_labels: bool,
+    workers: &dyn Workers,
+    mut observe: impl FnMut(&Block),
+) -> Result<Answers, L::Error> {
     let spec = layers.spec();
     let is_tried = tries_labels && spec.objective == Objective::Goodness;
     let hypotheses = if is_tried { spec.classes } else { 0 };
@@ -141,6 +179,7 @@ pub fn answer<L: Layers>(
         layers: vec![Array2::zeros((0, spec.classes)); spec.depth()],
     };
     forward(layers, pixels, hypotheses, workers, |spec, block| {
+        observe(block);
         append(&mut all.softmax, &block.logits(spec));
         append(&mut all.goodness, &block.hypotheses());
         for (to, more) in all.layers.iter_mut().zip(&block.layers) {
@@ -242,7 +281,8 @@ impl Block {
         };
         let goodness = vec![0.0; images * (hypotheses + 1)];
         let pooled = Array2::zeros((images, spec.output_logits()));
-        Self { images, below, goodness, pooled, layers: Vec::with_capacity(spec.depth()) }
+        let layers = Vec::with_capacity(spec.depth());
+        Self { images, below, goodness, pooled, layers, responses: Vec::new() }
     }
 
     fn forward(
@@ -255,6 +295,9 @@ impl Block {
     ) {
         let zeros = Array2::zeros((self.images, spec.classes));
         let mut shards = Vec::with_capacity(shards_of.len());
+        let tries_labels =
+            spec.objective == Objective::Goodness && self.goodness.len() > self.images;
+        let mut response = tries_labels.then(Response::default);
         for (index, state) in shards_of.iter().enumerate() {
             let cx = &mut Context { spec, shard: Shard { layer, index }, buffers, workers };
             if let Input::Layer(below) = &self.below
@@ -268,6 +311,9 @@ impl Block {
             }
             self.pre_activations(cx, state);
             let states = state.infer(cx);
+            if let Some(response) = &mut response {
+                response.add_shard(&cx.buffers.goodness[..self.goodness.len()], &states);
+            }
             if spec.objective == Objective::Goodness && spec.counts(layer) {
                 for (sum, own) in self.goodness.iter_mut().zip(&cx.buffers.goodness) {
                     *sum += own;
@@ -285,6 +331,7 @@ impl Block {
 
         let layer = concat_in(shards, buffers, workers);
         self.layers.push(layer.logits.clone());
+        self.responses.extend(response);
         if let Input::Layer(old) = std::mem::replace(&mut self.below, Input::Layer(layer)) {
             buffers.give(old.states);
         }

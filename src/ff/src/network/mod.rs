@@ -3,6 +3,7 @@
 //! Rule: activations are rounded between layers exactly as their encoding rounds them, so a shared
 //! run gives the same bytes.
 
+mod activity;
 mod answers;
 mod distillation;
 mod error;
@@ -28,7 +29,8 @@ use crate::{
     spec::{NetworkSpec, Shard},
 };
 
-pub use answers::{Answers, answer};
+pub use activity::LayerActivity;
+pub use answers::{Answers, answer, answer_and_observe};
 pub use distillation::DistillationSet;
 pub use error::NetworkError;
 pub use evaluate::{Evaluation, Fit, HeldOut, evaluate};

@@ -20,7 +20,7 @@ use crate::numerics::{
 #[derive(Debug, Clone, PartialEq)]
 pub struct Activations {
     /// 3B x H outputs (B x H with the softmax objective), row-major, none below zero unless they are tokens; each row of
-    /// each shard has mean square 1 or is all zero, unless it was normalised over the mini-batch.
+    /// each shard has a goodness of 1 for each unit or is all zero, unless it was normalised over the mini-batch.
     pub states: Array2<f32>,
     /// B x classes logits of the neutral pass, row-major, accumulated over the layers so far; B x 0
     /// with the softmax objective. Groups with adapters have their pooled outputs here instead.

@@ -1,11 +1,9 @@
-//! The goodness objective and RMS normalisation.
+//! The passes of the goodness objective, and the normalisation of each sample. [`Contrast`] has the formulas that can vary.
 //!
-//! Rule: a shard needs nothing from its siblings. Its threshold is its own width, its outputs
+//! Rule: a shard needs nothing from its siblings. Its threshold follows its own width, its outputs
 //! are normalised by its own length, and its goodness is taken before that.
 //!
-//! Hinton 2022, section 2, equation 1: p = sigmoid(g - theta), g the sum of the squared outputs.
-//! The gradients climb ln p for positive and ln (1 - p) for negative samples. The factor 2 of
-//! d(h^2) is dropped, as in ffnew.m, so they are half the true ones.
+//! The factor 2 of d(h^2) is dropped, as in ffnew.m, so the gradients are half the true ones.
 
 use ndarray::{Array2, Axis};
 
@@ -15,17 +13,19 @@ use crate::{
     numerics::{
         Buffers,
         matrix::{flat, rows},
-        reductions::{add, dot, inverse_rms, max, relu, sigmoid, softplus, sum, sum_squares},
+        reductions::{add, dot, inverse_rms, max, relu, sigmoid, sum},
         simd::vectorized,
         workers::{Workers, column_share, each, share},
     },
+    variants::{Contrast, Goodness},
 };
 
 /// The momentum of the running means in peer normalisation, as in ffnew.m.
 const PEER_MOMENTUM: f32 = 0.9;
 
-/// `h = dropout(relu(z + b))` in place, and `goodness` = sum of h^2, per row.
+/// `h = dropout(relu(z + b))` in place, and the `goodness` of each row.
 pub(crate) fn activate(
+    measure: Goodness,
     z: &mut [f32],
     bias: &[f32],
     dropout: &Dropout,
@@ -43,13 +43,19 @@ pub(crate) fn activate(
                 *x = relu(*x + b);
             }
             mask.apply(part * rows + k, row);
-            *goodness = sum_squares(row);
+            *goodness = measure.of(row);
         });
     });
 }
 
-/// `outputs` = h / rms(h), per row.
-pub(crate) fn normalize(h: &[f32], goodness: &[f32], outputs: &mut [f32], workers: &dyn Workers) {
+/// Scales each row of `h` to a goodness of 1 for each unit.
+pub(crate) fn normalize(
+    measure: Goodness,
+    h: &[f32],
+    goodness: &[f32],
+    outputs: &mut [f32],
+    workers: &dyn Workers,
+) {
     let width = h.len() / goodness.len();
     let rows = share(goodness.len(), 1, workers);
     let inputs = h.chunks(rows * width).zip(goodness.chunks(rows));
@@ -57,7 +63,7 @@ pub(crate) fn normalize(h: &[f32], goodness: &[f32], outputs: &mut [f32], worker
     each(workers, parts, |(outputs, (h, goodness))| {
         let rows = h.chunks_exact(width).zip(goodness);
         vectorized!(for (output, (h, &goodness)) in outputs.chunks_exact_mut(width).zip(rows) {
-            let scale = inverse_rms(goodness, width);
+            let scale = measure.scale(goodness, width);
             for (y, x) in output.iter_mut().zip(h) {
                 *y = x * scale;
             }
@@ -65,7 +71,7 @@ pub(crate) fn normalize(h: &[f32], goodness: &[f32], outputs: &mut [f32], worker
     });
 }
 
-/// Backpropagates `gradients` d in place through [`normalize`], dropout (scale `slope`) and ReLU.
+/// Backpropagates `gradients` d in place through [`normalize`] by squares, dropout (scale `slope`) and ReLU.
 /// With y = h / r over n units: slope (d - y (d y) / n) / r where h > 0, and 0 elsewhere.
 pub(crate) fn unnormalize(
     outputs: &[f32],
@@ -111,9 +117,10 @@ pub(crate) fn peer_term(running_means: &mut [f32], positive: &[f32], strength: f
     running_means.iter().map(|own| strength * (mean - own)).collect()
 }
 
-/// Turns the positive and negative outputs (2B x width) into gradients: (1 - p) h + peer
-/// term, and -p h. `slope` is dropout's scale.
+/// Turns the positive and negative outputs (2B x width) into gradients. With Hinton's loss on squares, those are
+/// (1 - p) h + peer term, and -p h. `slope` is dropout's scale.
 pub(crate) fn gradients(
+    contrast: Contrast,
     h: &mut [f32],
     goodness: &[f32],
     slope: f32,
@@ -122,13 +129,15 @@ pub(crate) fn gradients(
 ) {
     let width = peer_term.len();
     let (positive, negative) = h.split_at_mut(h.len() / 2);
-    let weights = sample_weights(goodness, width);
+    let weights = sample_weights(contrast, goodness, width);
     let (good, bad) = weights.split_at(weights.len() / 2);
     let rows = share(good.len(), 1, workers);
     let samples = good.chunks(rows).zip(bad.chunks(rows));
     let parts =
         positive.chunks_mut(rows * width).zip(negative.chunks_mut(rows * width)).zip(samples);
     each(workers, parts, |((positive, negative), (good, bad))| {
+        contrast.goodness.differentiate(positive);
+        contrast.goodness.differentiate(negative);
         for (row, weight) in positive.chunks_exact_mut(width).zip(good) {
             let factor = slope * weight;
             for (x, peer) in row.iter_mut().zip(peer_term) {
@@ -144,31 +153,18 @@ pub(crate) fn gradients(
     });
 }
 
-/// The weight of each of the 2B samples in the gradient: 1 - p for the positive ones, then p for the negative ones.
-pub(super) fn sample_weights(goodness: &[f32], width: usize) -> Vec<f32> {
-    let threshold = width as f32;
-    let (good, bad) = goodness.split_at(goodness.len() / 2);
-    let good = good.iter().map(|goodness| threshold - goodness);
-    let bad = bad.iter().map(|goodness| goodness - threshold);
-    good.chain(bad).map(sample_weight).collect()
+/// The weight of each of the 2B samples in the gradient: the positive ones, then the negative ones.
+pub(super) fn sample_weights(contrast: Contrast, goodness: &[f32], width: usize) -> Vec<f32> {
+    contrast.all_violations(goodness, width).into_iter().map(sample_weight).collect()
 }
 
 /// Smaller weights become zero. They are negligible, and subnormal numbers can be very slow.
 const MIN_SAMPLE_WEIGHT: f32 = 1e-27;
 
-/// The weight of a sample whose goodness is `x` on the wrong side of the threshold.
+/// The weight of a sample that lies `x` on the wrong side.
 fn sample_weight(x: f32) -> f32 {
     let weight = sigmoid(x);
     if weight < MIN_SAMPLE_WEIGHT { 0.0 } else { weight }
-}
-
-/// The mean loss of the 2B rows, -ln p and -ln (1 - p), summed in batch order.
-pub(crate) fn loss(goodness: &[f32], width: usize) -> f32 {
-    let (good, bad) = goodness.split_at(goodness.len() / 2);
-    let threshold = width as f32;
-    let good: f64 = good.iter().map(|g| f64::from(softplus(threshold - g))).sum();
-    let bad: f64 = bad.iter().map(|g| f64::from(softplus(g - threshold))).sum();
-    ((good + bad) / goodness.len() as f64) as f32
 }
 
 /// The mean of some values, summed in order.
@@ -260,7 +256,7 @@ mod tests {
             // One positive and one negative sample of four outputs; the threshold is 4.
             let mut h = [0.5; 8];
             let goodness = [4.0 + far, 4.0 - far];
-            gradients(&mut h, &goodness, 1.0, &[0.0; 4], &Inline);
+            gradients(Contrast::default(), &mut h, &goodness, 1.0, &[0.0; 4], &Inline);
             assert!(h.iter().all(|x| *x == 0.0 || x.is_normal()), "{far}: {h:?}");
             assert_eq!(h[0] != 0.0, far < 60.0);
         }
@@ -280,9 +276,16 @@ mod tests {
             let scores: Vec<f32> = (0..60)
                 .map(|sample| 7.0 + side(sample) * margin + 15.0 * stream.normal())
                 .collect();
-            super::gradients(flat_mut(&mut gradients), &scores, 1.0, &peer_term, &Inline);
+            super::gradients(
+                Contrast::default(),
+                flat_mut(&mut gradients),
+                &scores,
+                1.0,
+                &peer_term,
+                &Inline,
+            );
 
-            let weights = sample_weights(&scores, 7);
+            let weights = sample_weights(Contrast::default(), &scores, 7);
             let hard = HardSamples::select(&weights, &inputs, &gradients, buffers, &Inline);
             let found = hard.backward().inputs.t().dot(&hard.backward().gradients);
             let exact = inputs.t().dot(&gradients);

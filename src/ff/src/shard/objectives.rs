@@ -25,7 +25,7 @@ use crate::target::{Outcome, Truth};
 /// The measurements of one step of a shard.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct StepReport {
-    /// The layer's loss, in nats. Goodness: mean of -ln p over the positive and -ln (1 - p) over
+    /// The layer's loss, in nats. Goodness: the mean over the positive and
     /// the negative samples. Softmax: `head_loss`. Not finite if the outputs overflow.
     pub loss: f32,
     /// The head's mean cross-entropy, in nats. Goodness: of the logits accumulated up to this
@@ -33,7 +33,7 @@ pub struct StepReport {
     pub head_loss: f32,
     /// The number of samples that these logits classify correctly.
     pub correct: u32,
-    /// Mean goodness of the positive pass, or of the only pass; the threshold is the shard's width.
+    /// Mean goodness of the positive pass, or of the only pass; the threshold is a multiple of the shard's width.
     /// With batch normalisation, the summed variance of the pre-activations.
     pub positive_goodness: f32,
     /// Mean goodness of the negative pass; 0 without one.
@@ -147,14 +147,22 @@ impl ShardState {
         self.activate(cx, &Dropout::none()).states
     }
 
-    /// The outputs for the pre-activations in `buffers.h`, each scaled to mean square 1. Leaves the unscaled
+    /// The outputs for the pre-activations in `buffers.h`, each scaled by its goodness. Leaves the unscaled
     /// outputs there, and fills `buffers.goodness`.
     pub(super) fn activate(&self, cx: &mut Context<'_>, dropout: &Dropout) -> Outputs {
         cx.mark(Phase::Normalization);
         let mut states = cx.buffers.take(cx.buffers.h.dim());
         let Buffers { h, goodness, .. } = cx.buffers;
-        goodness::activate(flat_mut(h), flat(&self.bias.value), dropout, goodness, cx.workers);
-        goodness::normalize(flat(h), goodness, flat_mut(&mut states), cx.workers);
+        let measure = cx.spec.layers.contrast().goodness;
+        goodness::activate(
+            measure,
+            flat_mut(h),
+            flat(&self.bias.value),
+            dropout,
+            goodness,
+            cx.workers,
+        );
+        goodness::normalize(measure, flat(h), goodness, flat_mut(&mut states), cx.workers);
         Outputs { states, slope: dropout.scale() }
     }
 
@@ -176,7 +184,8 @@ impl ShardState {
         let strength = cx.spec.peer_normalization;
         let peers = goodness::peer_term(&mut self.statistics, &h[..batch * width], strength);
         let scores = &cx.buffers.goodness[..2 * batch];
-        goodness::gradients(h, scores, outputs.slope, &peers, cx.workers);
+        let contrast = cx.spec.layers.contrast();
+        goodness::gradients(contrast, h, scores, outputs.slope, &peers, cx.workers);
         let sums = goodness::column_sums(h, width);
         rule.for_group(Group::Bias).update(&mut self.bias, &sums, cx.workers);
 
@@ -185,7 +194,7 @@ impl ShardState {
         let mut errors = logits.clone();
         let outcome = cx.spec.target().gradients(&mut errors, truth, 0.0);
         let report = StepReport {
-            loss: goodness::loss(scores, width),
+            loss: contrast.mean_loss(scores, width),
             head_loss: outcome.loss,
             correct: outcome.correct,
             positive_goodness: goodness::mean(&scores[..batch]),

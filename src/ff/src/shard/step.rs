@@ -188,7 +188,11 @@ impl ShardState {
             && cx.spec.layers.dense_products() == Precision::I8
         {
             cx.mark(Phase::Gradient);
-            let weights = sample_weights(&cx.buffers.goodness[..count], gradients.ncols());
+            let weights = sample_weights(
+                cx.spec.layers.contrast(),
+                &cx.buffers.goodness[..count],
+                gradients.ncols(),
+            );
             let hard = HardSamples::select(&weights, inputs, &gradients, cx.buffers, cx.workers);
             self.update_weights(cx, hard.backward(), &[], rule);
             hard.recycle(cx.buffers);

@@ -18,6 +18,7 @@ use crate::{
     map::{Layout, Map},
     ops::Op,
     target::Target,
+    variants::Contrast,
 };
 
 /// The shape of the input, and the layers above it.
@@ -44,6 +45,7 @@ pub struct Architecture {
     factored_moments: bool,
     pub(super) class_sizes: Vec<u32>,
     target: Target,
+    contrast: Contrast,
     frozen: FrozenSlot,
 }
 
@@ -81,6 +83,7 @@ impl Architecture {
             factored_moments: false,
             class_sizes: Vec::new(),
             target: Target::Class,
+            contrast: Contrast::default(),
             frozen: FrozenSlot::default(),
         };
         if new.is_convolutional() { new } else { Self { input: Map::flat(input.values()), ..new } }
@@ -191,6 +194,7 @@ impl Architecture {
             factored_moments: self.factored_moments,
             class_sizes: self.class_sizes.clone(),
             target: self.target.clone(),
+            contrast: self.contrast,
             frozen,
             ..other.with_products(self.products)
         }
@@ -250,6 +254,18 @@ impl Architecture {
     /// for a number.
     pub fn set_target(&mut self, target: Target) {
         self.target = target;
+    }
+
+    /// The goodness and the loss of its layers, if they learn by the goodness objective.
+    #[must_use]
+    pub fn contrast(&self) -> Contrast {
+        self.contrast
+    }
+
+    /// These layers with another goodness or loss.
+    #[must_use]
+    pub fn with_contrast(self, contrast: Contrast) -> Self {
+        Self { contrast, ..self }
     }
 
     /// Whether changes carry only a summary of Adam's moments.
@@ -450,6 +466,12 @@ pub(super) struct SpecFields {
     factored_moments: bool,
     #[serde(default, skip_serializing_if = "Target::is_class")]
     target: Target,
+    #[serde(default, skip_serializing_if = "is_usual")]
+    contrast: Contrast,
+}
+
+fn is_usual(contrast: &Contrast) -> bool {
+    *contrast == Contrast::default()
 }
 
 fn is_zero(steps: &u16) -> bool {
@@ -472,6 +494,7 @@ impl SpecFields {
             factored_moments: layers.factored_moments,
             class_sizes: layers.class_sizes.clone(),
             target: layers.target.clone(),
+            contrast: layers.contrast,
             encoder: layers.pretrained().and_then(|pretrained| pretrained.described()),
         };
         Serialize::serialize(&fields, to)
@@ -486,6 +509,7 @@ impl SpecFields {
             class_sizes,
             encoder,
             target,
+            contrast,
         } = Deserialize::deserialize(from)?;
         if let Some(encoder) = encoder {
             layers = layers
@@ -496,6 +520,7 @@ impl SpecFields {
             factored_moments,
             class_sizes,
             target,
+            contrast,
             ..layers.with_products(products)
         })
     }

@@ -239,6 +239,7 @@ impl NetworkSpec {
 
         self.check_norm()?;
         self.check_conditions()?;
+        self.layers.contrast().check(self.objective)?;
         self.check_objective()?;
         self.check_numbers()
     }

@@ -5,8 +5,8 @@ use ndarray::{Array2, Axis, concatenate};
 use super::{batch, mask, tiny};
 use crate::numerics::matrix::rows;
 use crate::{
-    Activations, Buffers, Encoding, FirstInput, Inline, LabelEmbedding, NetworkSpec, Optimizer,
-    Shard, ShardState, StepReport,
+    Activations, Buffers, Contrast, Encoding, FirstInput, Goodness, GoodnessLoss, Inline,
+    LabelEmbedding, NetworkSpec, Optimizer, Shard, ShardState, StepReport,
 };
 
 const BATCH: usize = 16;
@@ -17,6 +17,27 @@ const CASES: [(usize, f32, LabelEmbedding); 3] = [
     (2, 0.0, LabelEmbedding::Append),
     (2, 0.25, LabelEmbedding::Overlay),
 ];
+
+/// Each goodness with each loss, at its default and at another setting.
+fn contrasts() -> Vec<Contrast> {
+    let mut all = Vec::new();
+    for goodness in [Goodness::Squares, Goodness::Activities] {
+        let hinton = Contrast { goodness, ..Contrast::default() };
+        let symba = Contrast { loss: GoodnessLoss::Symba, ..hinton };
+        all.extend([
+            hinton,
+            Contrast { threshold: 0.4, ..hinton },
+            symba,
+            Contrast { alpha: 9.0, ..symba },
+        ]);
+    }
+    all
+}
+
+fn all_steps() -> impl Iterator<Item = (usize, Step)> {
+    let cases = contrasts().into_iter().flat_map(|contrast| CASES.map(|case| (case, contrast)));
+    cases.flat_map(|(case, contrast)| steps(case, contrast).into_iter().enumerate())
+}
 
 /// The inputs of the three passes of the first layer, label by label.
 fn overlay(spec: &NetworkSpec, input: &FirstInput) -> Array2<f64> {
@@ -42,6 +63,21 @@ fn normalized(x: &Array2<f64>) -> Array2<f64> {
 struct RunConfig {
     inputs: Array2<f64>,
     mask: Array2<f64>,
+    contrast: Contrast,
+}
+
+impl RunConfig {
+    fn goodness(&self, h: &Array2<f64>) -> Vec<f64> {
+        let power = if self.contrast.goodness == Goodness::Squares { 2 } else { 1 };
+        h.powi(power).sum_axis(Axis(1)).to_vec()
+    }
+
+    fn normalized(&self, h: &Array2<f64>) -> Array2<f64> {
+        match self.contrast.goodness {
+            Goodness::Squares => normalized(h),
+            Goodness::Activities => h / &h.mean_axis(Axis(1)).unwrap().insert_axis(Axis(1)),
+        }
+    }
 }
 
 /// Outputs before normalisation.
@@ -51,21 +87,25 @@ fn outputs(state: &ShardState, given: &RunConfig) -> Array2<f64> {
     z.mapv(|z| z.max(0.0)) * &given.mask
 }
 
-/// Sum over the mini-batch of ln p(positive) + ln (1 - p(negative)).
+/// Sum over the mini-batch of ln p(positive) + ln (1 - p(negative)). With SymBa, both are ln p(the pair's order).
 fn likelihood(state: &ShardState, given: &RunConfig) -> f64 {
     let h = outputs(state, given);
-    let margins = (&h * &h).sum_axis(Axis(1)) - h.ncols() as f64;
-    let case = |(row, margin): (usize, &f64)| match row / BATCH {
-        0 => -(-margin).exp().ln_1p(),
-        1 => -margin.exp().ln_1p(),
-        _ => 0.0,
+    let width = h.ncols() as f64;
+    let goodness = given.goodness(&h);
+    let threshold = f64::from(given.contrast.threshold) * width;
+    let alpha = f64::from(given.contrast.alpha);
+    let pair = |(positive, negative): (&f64, &f64)| match given.contrast.loss {
+        GoodnessLoss::Hinton => {
+            -(threshold - positive).exp().ln_1p() - (negative - threshold).exp().ln_1p()
+        }
+        GoodnessLoss::Symba => -2.0 * (-alpha * (positive - negative) / width).exp().ln_1p(),
     };
-    margins.iter().enumerate().map(case).sum()
+    goodness[..BATCH].iter().zip(&goodness[BATCH..]).map(pair).sum()
 }
 
 /// Sum over the mini-batch of the log-likelihood of the labels.
 fn head_likelihood(state: &ShardState, given: &RunConfig, below: &Array2<f32>, y: &[u8]) -> f64 {
-    let states = normalized(&outputs(state, given));
+    let states = given.normalized(&outputs(state, given));
     let neutral = states.select(Axis(0), &(2 * BATCH..3 * BATCH).collect::<Vec<_>>());
     let logits = neutral.dot(&state.head.value.mapv(f64::from)) + below.mapv(f64::from);
     let case = |(row, y): (usize, &u8)| {
@@ -93,7 +133,8 @@ fn slope(
 ) -> f64 {
     let mut more = state.clone();
     let mut less = state.clone();
-    let step = 1e-4;
+    // The sum of activities has a kink where a unit turns on, which a wider step would straddle.
+    let step = 1e-6;
     let values = [&mut more, &mut less].map(|s| &mut tensor(s).as_slice_mut().unwrap()[at]);
     let [up, down] = values;
     (*up, *down) = (*up + step, *down - step);
@@ -121,14 +162,18 @@ fn awake(spec: &NetworkSpec, shard: Shard) -> ShardState {
 }
 
 /// A step of the first and one of the second layer, of every shard, with a head that is not zero.
-fn steps((shards, dropout, label_embedding): (usize, f32, LabelEmbedding)) -> Vec<Step> {
-    let spec = NetworkSpec {
+fn steps(
+    (shards, dropout, label_embedding): (usize, f32, LabelEmbedding),
+    contrast: Contrast,
+) -> Vec<Step> {
+    let mut spec = NetworkSpec {
         peer_normalization: 0.0,
         label_strength: 1.5,
         dropout,
         label_embedding,
         ..tiny(Optimizer::Sgd, Encoding::F32, shards)
     };
+    spec.layers = spec.layers.with_contrast(contrast);
     let input = batch(&spec, 0);
     let nothing = Array2::zeros((BATCH, spec.classes));
     let mut buffers = Buffers::default();
@@ -155,7 +200,7 @@ fn steps((shards, dropout, label_embedding): (usize, f32, LabelEmbedding)) -> Ve
             steps.push(Step {
                 before,
                 after,
-                given: RunConfig { inputs, mask: mask(&spec, shard) },
+                given: RunConfig { inputs, mask: mask(&spec, shard), contrast },
                 below,
                 labels: input.labels.clone(),
                 out,
@@ -172,16 +217,16 @@ fn steps((shards, dropout, label_embedding): (usize, f32, LabelEmbedding)) -> Ve
 
 #[test]
 fn outputs_logits_and_reports_are_the_definition() {
-    for (k, step) in CASES.into_iter().flat_map(|case| steps(case).into_iter().enumerate()) {
+    for (k, step) in all_steps() {
         let h = outputs(&step.before, &step.given);
-        let states = normalized(&h);
+        let states = step.given.normalized(&h);
         let near = |(a, b): (&f32, &f64)| (f64::from(*a) - b).abs() < 1e-4;
         assert!(step.out.states.iter().zip(&states).all(near));
         let pairs = -likelihood(&step.before, &step.given) / (2 * BATCH) as f64;
         close(f64::from(step.report.loss), pairs);
         let head = head_likelihood(&step.before, &step.given, &step.below, &step.labels);
         close(f64::from(step.report.head_loss), -head / BATCH as f64);
-        let positive = (&h * &h).sum_axis(Axis(1)).iter().take(BATCH).sum::<f64>() / BATCH as f64;
+        let positive = step.given.goodness(&h).iter().take(BATCH).sum::<f64>() / BATCH as f64;
         close(f64::from(step.report.positive_goodness), positive);
         if h.ncols() == 32 && k == 0 {
             assert_eq!(step.out.logits, step.below, "the first layer adds nothing");
@@ -191,8 +236,12 @@ fn outputs_logits_and_reports_are_the_definition() {
 
 #[test]
 fn gradients_are_half_the_slope_of_the_likelihood() {
-    for step in CASES.into_iter().flat_map(steps) {
-        let f = |state: &ShardState| likelihood(state, &step.given) / 2.0;
+    for (_, step) in all_steps() {
+        // SymBa counts a pair twice, and leaves alpha over the width to the learning rate.
+        let Contrast { loss, alpha, .. } = step.given.contrast;
+        let width = step.before.bias.value.len() as f64;
+        let factor = if loss == GoodnessLoss::Symba { width / f64::from(2.0 * alpha) } else { 1.0 };
+        let f = |state: &ShardState| factor * likelihood(state, &step.given) / 2.0;
         for at in (0..step.before.weights.value.len()).step_by(3) {
             let expected = slope(|s| &mut s.weights.value, at, &step.before, &f);
             close(gradient(&step.after.weights.first, at), expected);
@@ -206,7 +255,7 @@ fn gradients_are_half_the_slope_of_the_likelihood() {
 
 #[test]
 fn the_head_climbs_its_likelihood() {
-    for step in CASES.into_iter().flat_map(steps) {
+    for (_, step) in all_steps() {
         let f = |state: &ShardState| head_likelihood(state, &step.given, &step.below, &step.labels);
         for at in 0..step.before.head.value.len() {
             let expected = slope(|s| &mut s.head.value, at, &step.before, &f);

@@ -2,7 +2,7 @@
 //!
 //! Rule: use only operations that OpenCV also supports.
 
-use super::{graph::Graph, scaled};
+use super::graph::Graph;
 use crate::{
     ff::{
         Attribute, Map, NetworkSpec, Objective, OnnxGraph as _, OnnxValue, Tensor,
@@ -42,6 +42,19 @@ impl<'a> Tensors<'a> {
         graph.op("Relu", &[&product])
     }
 
+    /// Normalises the outputs of each shard of a layer.
+    fn scaled(&self, graph: &mut Graph, rows: &OnnxValue) -> OnnxValue {
+        let goodness = self.network.layers.contrast().goodness;
+        match self.network.shards_per_layer {
+            1 => goodness.write_scaled(graph, rows),
+            shards => {
+                let parts = graph.reshape(rows, &[0, shards as i64, -1]);
+                let parts = goodness.write_scaled(graph, &parts);
+                graph.flatten(&parts)
+            }
+        }
+    }
+
     /// The logits of a layer's head, which reads rows.
     fn head(&self, graph: &mut Graph, layer: usize, rows: &OnnxValue) -> OnnxValue {
         let weight = self.get(graph, &format!("heads.{layer}.weight"));
@@ -53,7 +66,7 @@ impl<'a> Tensors<'a> {
         let mut logits = Vec::new();
         for layer in 0..self.network.depth() {
             let outputs = self.dense(graph, layer, &rows);
-            rows = scaled(graph, &outputs, self.network.shards_per_layer);
+            rows = self.scaled(graph, &outputs);
             if self.network.counts(layer) {
                 logits.push(self.head(graph, layer, &rows));
             }
@@ -68,13 +81,12 @@ impl<'a> Tensors<'a> {
         for layer in 0..self.network.depth() {
             let outputs = self.dense(graph, layer, &rows);
             if self.network.counts(layer) {
-                sums.push(graph.op_with(
-                    "ReduceSumSquare",
-                    &[&outputs],
-                    [("axes", Attribute::Ints(vec![1]))],
-                ));
+                let width = self.network.layers.map(layer + 1).values();
+                sums.push(
+                    self.network.layers.contrast().goodness.write_sum(graph, &outputs, width),
+                );
             }
-            rows = scaled(graph, &outputs, self.network.shards_per_layer);
+            rows = self.scaled(graph, &outputs);
         }
         graph.op("Sum", &sums.iter().collect::<Vec<_>>())
     }

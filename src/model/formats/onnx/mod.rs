@@ -13,7 +13,7 @@ use crate::{
     backbone::Extractor,
     data::Column,
     ff::{
-        Attribute, LabelEmbedding, Network, NetworkSpec, Norm, NumberScale, Objective,
+        Attribute, Goodness, LabelEmbedding, Network, NetworkSpec, Norm, NumberScale, Objective,
         OnnxGraph as _, OnnxValue, Tensor, TextNetwork,
     },
     spec::{Classifier, Spec},
@@ -24,9 +24,6 @@ use layers::Tensors;
 /// Standardised bytes: the value of the mean, and the steps per standard deviation.
 const MEAN: f32 = 128.0;
 const STEPS: f32 = 32.0;
-
-/// Added to a mean square before its root is taken.
-const TINY: f32 = 1e-12;
 
 #[derive(Clone, Copy)]
 pub(crate) struct OnnxModel<'a> {
@@ -189,7 +186,7 @@ fn prepared(graph: &mut Graph, network: &NetworkSpec, pixels: &OnnxValue) -> Onn
     if network.contrast_normalization {
         let mean = graph.op_with("ReduceMean", &[&rows], [("axes", Attribute::Ints(vec![1]))]);
         let centred = graph.op("Sub", &[&rows, &mean]);
-        rows = scaled(graph, &centred, 1);
+        rows = scaled(graph, &centred);
     }
     if network.standardized {
         let [max, mean, steps] = [255.0, MEAN, STEPS].map(|number| graph.number(number));
@@ -203,22 +200,12 @@ fn prepared(graph: &mut Graph, network: &NetworkSpec, pixels: &OnnxValue) -> Onn
 /// As [`prepared`], then scaled to mean square 1 unless the samples are standardised.
 fn unlabelled(graph: &mut Graph, network: &NetworkSpec, pixels: &OnnxValue) -> OnnxValue {
     let rows = prepared(graph, network, pixels);
-    if network.standardized { rows } else { scaled(graph, &rows, 1) }
+    if network.standardized { rows } else { scaled(graph, &rows) }
 }
 
-/// Scales each of a row's `groups` equal parts to mean square 1.
-fn scaled(graph: &mut Graph, rows: &OnnxValue, groups: usize) -> OnnxValue {
-    let parts = match groups {
-        1 => rows.clone(),
-        _ => graph.reshape(rows, &[0, groups as i64, -1]),
-    };
-    let squares = graph.op("Mul", &[&parts, &parts]);
-    let mean = graph.op_with("ReduceMean", &[&squares], [("axes", Attribute::Ints(vec![-1]))]);
-    let tiny = graph.number(TINY);
-    let mean = graph.op("Add", &[&mean, &tiny]);
-    let root = graph.op("Sqrt", &[&mean]);
-    let parts = graph.op("Div", &[&parts, &root]);
-    if groups == 1 { parts } else { graph.flatten(&parts) }
+/// Scales each row to mean square 1.
+fn scaled(graph: &mut Graph, rows: &OnnxValue) -> OnnxValue {
+    Goodness::Squares.write_scaled(graph, rows)
 }
 
 /// Images with each of the labels in turn, scaled: N x labels rows, image by image.
@@ -251,7 +238,7 @@ fn with_labels(
     let each = graph.reshape(&empty, &[0, 1, width as i64]);
     let each = graph.op("Add", &[&each, &slots]);
     let each = graph.reshape(&each, &[-1, width as i64]);
-    scaled(graph, &each, 1)
+    scaled(graph, &each)
 }
 
 /// The mean scores of the views of an image, by a network with batch normalisation.
