@@ -30,6 +30,7 @@ mod commands {
     mod terminal;
     mod tuning;
     mod typed_tables;
+    mod variants;
 }
 
 mod lan {

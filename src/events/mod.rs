@@ -27,7 +27,8 @@ pub(crate) use note::{Headline, Topic};
 #[doc(hidden)]
 pub use note::{Note, NoteKind};
 pub use parts::{
-    ClassSummary, ConfusedPair, Former, JobState, LinkTraffic, MachinePace, StageProgress, Stopped,
+    ClassSummary, ConfusedPair, Former, GoodnessSummary, JobState, LayerGoodness, LinkTraffic,
+    MachinePace, StageProgress, Stopped,
 };
 pub(crate) use rate::{PROGRESS, StepRate, speed};
 pub use stage::Stage;
@@ -284,6 +285,8 @@ pub enum Event {
     },
     /// What stands in for a large confusion matrix. It comes with more than 20 classes, when `confusion` would.
     Classes(ClassSummary),
+    /// Each layer's goodness on the test samples, with the goodness objective. It comes when `confusion` would.
+    Goodness(GoodnessSummary),
     /// The accuracy at the end of an epoch, on the test set.
     Eval {
         /// The epoch, from 1.

@@ -134,6 +134,30 @@ pub struct ConfusedPair {
     pub count: u32,
 }
 
+/// How well the layers tell right labels from wrong ones.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct GoodnessSummary {
+    /// The epoch, from 1.
+    pub epoch: u64,
+    /// What positive goodness should exceed and negative goodness should not; null if the loss has no threshold.
+    pub threshold: Option<f32>,
+    /// From the input up.
+    pub layers: Vec<LayerGoodness>,
+}
+
+/// What a layer does with the test samples.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LayerGoodness {
+    /// The mean goodness of a unit, with the right label.
+    pub positive: f64,
+    /// The same over all wrong labels.
+    pub negative: f64,
+    /// The share of the units that never fired.
+    pub dead_share: f64,
+}
+
 /// How far a job has come.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

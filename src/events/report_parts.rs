@@ -247,6 +247,10 @@ pub(crate) struct DryRun {
     pub(crate) features: Option<String>,
     /// Whether a network would be fine-tuned.
     pub(crate) tune: bool,
+    /// As `--layers`; null if the network is unknown before its download.
+    pub(crate) layers: Option<String>,
+    /// As `--objective`; null likewise.
+    pub(crate) objective: Option<String>,
     /// The networks that this machine lacks.
     pub(crate) downloads: Vec<Download>,
     /// The expected time on this machine alone, without the downloads; null if the network is unknown before its download.

@@ -188,6 +188,8 @@ pub(crate) enum Report {
         /// As in a training.
         #[serde(skip_serializing_if = "Option::is_none")]
         last_layer_accuracy: Option<f64>,
+        /// Of each layer's head, from the input up. With the goodness objective, a head adds to those below it.
+        layer_accuracies: Vec<f64>,
         /// Their names, by label.
         classes: Vec<String>,
         /// Samples by true class (row) and predicted class (column); empty with more than 256 classes.

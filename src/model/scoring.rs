@@ -22,8 +22,11 @@ use super::{
 use crate::{
     data::{Data, Label},
     env::Env,
-    events::Event,
-    ff::{self, Answers, Evaluation, Layers, Metrics, NetworkSpec, Objective, ShardState, Workers},
+    events::{Event, GoodnessSummary, LayerGoodness},
+    ff::{
+        self, Answers, Evaluation, LayerActivity, Layers, Metrics, NetworkSpec, Objective,
+        ShardState, Workers,
+    },
     spec::{Spec, weights},
 };
 
@@ -41,7 +44,7 @@ const BLOCK_VALUES: usize = 1 << 21;
 /// Networks up to this size stay decoded while they are scored: a tuned one does.
 const KEPT_WEIGHTS: usize = 12 << 20;
 
-/// Returns the score and the events by class after `epoch`, which may stand for a part of the last score.
+/// Returns the score and the events by layer and by class after `epoch`, which may stand for a part of the last score.
 ///
 /// # Errors
 /// If a layer cannot be loaded.
@@ -82,30 +85,36 @@ pub(crate) fn score<L: Layers>(
     let ensemble = comparison.and_then(|found| Some((found, recorded_for_test(env, spec)?)));
 
     let are_ranked = quick.is_none();
+    let mut activity = Vec::new();
     match quick {
         Some(all) => {
             for samples in samples.chunks(block_size(&spec.network)) {
                 judged.add(spec, samples, labels, &one_hot(spec, &all, samples));
             }
         }
-        None => each_block(
-            &mut layers,
-            |samples| data.test_batch(samples, workers.count()),
-            &samples,
-            workers,
-            |samples, answers| {
+        None => {
+            for samples in samples.chunks(block_size(&spec.network)) {
+                let pixels = data.test_batch(samples, workers.count());
+                let truth = Vec::from_iter(samples.iter().map(|sample| labels[*sample as usize]));
+                let answers = &mut ff::answer_and_observe(
+                    &mut layers,
+                    &pixels,
+                    &truth,
+                    &mut activity,
+                    workers,
+                )?;
                 if let Some((comparison, quick)) = &ensemble {
                     answers.softmax /= comparison.temperature();
                     mix_into(
                         answers,
                         &spec.network,
-                        &quick.rows(&samples),
+                        &quick.rows(samples),
                         comparison.quick_percent(),
                     );
                 }
-                judged.add(spec, &samples, labels, answers);
-            },
-        )?,
+                judged.add(spec, samples, labels, answers);
+            }
+        }
     }
 
     let found = judged.evaluation();
@@ -115,7 +124,26 @@ pub(crate) fn score<L: Layers>(
         softmax_correct: found.softmax_correct,
         other_correct: other_correct(spec, found),
     };
-    Ok((score, judged.events(epoch, is_last, are_ranked)))
+    let mut events = Vec::from_iter(goodness_event(&spec.network, epoch, &activity));
+    events.extend(judged.events(epoch, is_last, are_ranked));
+    Ok((score, events))
+}
+
+fn goodness_event(network: &NetworkSpec, epoch: u64, activity: &[LayerActivity]) -> Option<Event> {
+    // JSON has no word for a goodness that has overflowed.
+    let overflows = activity
+        .iter()
+        .any(|layer| !(layer.positive_goodness() + layer.negative_goodness()).is_finite());
+    if activity.is_empty() || overflows {
+        return None;
+    }
+    let layers = activity.iter().map(|layer| LayerGoodness {
+        positive: layer.positive_goodness(),
+        negative: layer.negative_goodness(),
+        dead_share: layer.dead_share(),
+    });
+    let threshold = network.layers.contrast().used_threshold();
+    Some(Event::Goodness(GoodnessSummary { epoch, threshold, layers: layers.collect() }))
 }
 
 /// [`score`] for labels or a number.

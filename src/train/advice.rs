@@ -11,10 +11,10 @@ use super::{
 };
 use crate::{
     backbone::{PixelCause, pixel_causes},
-    data::{Cues, Data, SampleKind, counted, kind_of},
+    data::{Column, Cues, Data, SampleKind, counted, kind_of, listed_names},
     env::Env,
     events::{EventSink, Note, NoteKind, Stage, Topic, notes::note},
-    ff::Objective,
+    ff::{LabelEmbedding, Objective},
     spec::{ActivationKind, Features, Placement, Run, Spec, SpecBuilder, default_feature_count},
     system::pool::Pool,
     text::duration,
@@ -271,6 +271,17 @@ pub(crate) fn report_duration(env: &Env, sink: &mut dyn EventSink, run: &Run, th
         message += &format!("; --image-size {SMALL_SIDE} is faster, too");
     }
     note(sink, message);
+}
+
+/// Warns that the label takes the place of a table's first inputs. The corner of an image is blank, but those are not.
+pub(crate) fn covered_columns(spec: &Spec) -> Option<String> {
+    if spec.network.label_embedding != LabelEmbedding::Overlay {
+        return None;
+    }
+    let covered = Column::by_source(spec.form.table.get(..spec.network.classes)?);
+    let names =
+        listed_names(&Vec::from_iter(covered.map(|inputs| Column::source(inputs).to_owned())));
+    Some(format!("the label overwrites the inputs of {names}; --label-embedding append keeps them"))
 }
 
 #[cfg(test)]

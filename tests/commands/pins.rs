@@ -40,7 +40,8 @@ const JOB_FLAGS: &str = "FFP2P_TEST_JOB";
 const MACHINES: [&str; 3] = ["dry", "command", "job"];
 
 /// Events that follow the clock, or that the model's hash covers.
-const UNPINNED: [&str; 7] = ["stage", "job", "progress", "chapter", "confusion", "eval", "metrics"];
+const UNPINNED: [&str; 8] =
+    ["stage", "job", "progress", "chapter", "confusion", "goodness", "eval", "metrics"];
 
 /// What depends on the machine's speed. That also decides whether a note that gives a time appears.
 const VARYING: [(&str, &str); 2] = [

@@ -43,6 +43,7 @@ const OTHERS: &[(&str, Asset)] = assets![
     "event_stream.js": SCRIPT,
     "final_metrics.js": SCRIPT,
     "format.js": SCRIPT,
+    "goodness.js": SCRIPT,
     "grid.js": SCRIPT,
     "guest/api.js": SCRIPT,
     "guest/guest.css": STYLE,

@@ -22,6 +22,9 @@ const MIN_TELLING: u64 = 5;
 /// A missed class is rare if the largest has this many times its samples.
 const RARE: u64 = 2;
 
+/// Fewer test samples cannot show that a model has learnt nothing.
+const MIN_FOR_CHANCE: f64 = 100.0;
+
 /// How a model did on the test samples of one class.
 struct ClassResult<'a> {
     name: &'a str,
@@ -63,6 +66,18 @@ impl ClassCounts {
                 .map(|(label, row)| row.get(label).copied().unwrap_or(0))
                 .collect(),
         }
+    }
+
+    /// Whether enough samples show that the model tells the classes apart no better than a constant answer does.
+    pub(crate) fn is_at_chance(&self) -> bool {
+        let samples: f64 = self.tested.iter().copied().map(f64::from).sum();
+        let tested = self.correct.iter().zip(&self.tested).filter(|(_, size)| **size > 0);
+        let recalls =
+            Vec::from_iter(tested.map(|(found, size)| f64::from(*found) / f64::from(*size)));
+        let classes = recalls.len() as f64;
+        // The recalls of any answer that ignores the samples add up to 1, give or take two standard errors.
+        let margin = 2.0 * ((classes - 1.0) / samples).sqrt();
+        samples >= MIN_FOR_CHANCE && classes > 1.0 && recalls.iter().sum::<f64>() <= 1.0 + margin
     }
 
     /// The epoch and the counts that an event reports.

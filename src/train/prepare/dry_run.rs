@@ -18,9 +18,9 @@ use crate::{
         Event, EventSink, Stage,
         report_parts::{ClassSize, ColumnUse, DryRun},
     },
-    spec::{Features, Run, Spec},
+    spec::{Features, Run, Spec, name_of},
     train::{
-        advice::pixel_note,
+        advice::{covered_columns, pixel_note},
         config::{RunConfig, SpecArgsError},
         sim::QuickModel,
     },
@@ -190,8 +190,14 @@ fn report(
         features: features
             .map(|used| config.settings.features.as_ref().unwrap_or(&used).to_string()),
         tune: run.map_or(config.settings.tune == Some(true), |run| run.spec.form.is_fine_tuning()),
+        layers: run.map(|run| run.spec.network.layers.to_string()),
+        objective: run.map(|run| name_of(&run.spec.network.objective)),
         seconds: needs.planned_seconds.or(run.map(|_| recorder.forecasts.values().sum())),
         downloads: needs.downloads.into_iter().collect(),
-        notes: recorder.notes,
+        notes: recorder
+            .notes
+            .into_iter()
+            .chain(run.and_then(|run| covered_columns(&run.spec)))
+            .collect(),
     }
 }

@@ -198,6 +198,7 @@ fn report(
             softmax_accuracy: softmax,
             goodness_accuracy: by_goodness.then_some(other),
             last_layer_accuracy: (!by_goodness).then_some(other),
+            layer_accuracies: layer_accuracies(judged),
             classes: names.clone(),
             confusion: judged.matrix().unwrap_or_default(),
             top5_accuracy: judged.top5_accuracy(),
@@ -218,6 +219,9 @@ fn report(
         if judged.has_many_classes() {
             line(&format!("{:10} {:.2} %", "top 5", judged.top5_accuracy() * 100.0));
         }
+        if let Some(text) = layers_in_words(&model.spec, judged) {
+            line(&format!("{:10} {text}", "by layer"));
+        }
         line(&format!("on {} test samples of {}", found.samples, data.id()));
         if let Some(text) = unknown_note(&model.spec, judged, unknown_classes) {
             line(&text);
@@ -226,6 +230,18 @@ fn report(
             line(&text);
         }
     }
+}
+
+fn layer_accuracies(judged: &Results) -> Vec<f64> {
+    let found = judged.evaluation();
+    let samples = f64::from(found.samples.max(1));
+    found.layers_correct.iter().map(|correct| f64::from(*correct) / samples).collect()
+}
+
+/// The accuracy of each layer, for a network of several that was trained from random weights.
+fn layers_in_words(spec: &Spec, judged: &Results) -> Option<String> {
+    let all = Vec::from_iter(layer_accuracies(judged).into_iter().map(Some).map(percent));
+    (all.len() > 1 && spec.network.layers.pretrained().is_none()).then(|| all.join(", "))
 }
 
 /// The right answers of the run's own classifier.
@@ -252,6 +268,9 @@ fn print_table(spec: &Spec, judged: &Results, unknown_classes: BTreeMap<String, 
     StatusLine::new("Accuracy", accuracy_in_words(accuracy, samples)).print();
     if judged.has_many_classes() {
         StatusLine::new("Top 5", percent(Some(judged.top5_accuracy()))).print();
+    }
+    if let Some(text) = layers_in_words(spec, judged) {
+        StatusLine::new("By layer", text).print();
     }
     if let Some(text) = unknown_note(spec, judged, unknown_classes) {
         StatusLine::warning("Warning", text).print();

@@ -99,6 +99,9 @@ fn print(report: &DryRun) {
         (None, false) => "trained without a pretrained network".to_owned(),
     };
     field("model", WIDTH, &model);
+    if let (Some(layers), Some(objective)) = (&report.layers, &report.objective) {
+        field("layers", WIDTH, &format!("{layers}, with the {objective} objective"));
+    }
     let downloads = report.downloads.iter().map(|Download { name, bytes }| {
         format!("{name} ({})", bytes.map_or("size unknown".to_owned(), megabytes))
     });

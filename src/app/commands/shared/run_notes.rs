@@ -4,6 +4,7 @@
 
 use std::thread::{self, JoinHandle};
 
+use super::diagnosis::ChanceWatch;
 use crate::{
     app::{cli::OutputArgs, view},
     cache::Cache,
@@ -18,7 +19,7 @@ use crate::{
     spec::{Run, Spec},
     text::{megabytes, shown_path},
     train::{
-        advice::machine_limit,
+        advice::{covered_columns, machine_limit},
         config::RunConfig,
         prepare::fine_tuning::advice::{Verdict, baseline_note, baseline_score},
     },
@@ -48,6 +49,7 @@ pub(crate) struct RunNotes {
     comparison: Option<JoinHandle<String>>,
     /// The run whose last confusion matrix is still to be explained.
     unexplained: Option<Spec>,
+    chance: Option<ChanceWatch>,
     /// The remarks on the data of that run, which a warning about its intervals joins.
     remarks: Vec<Remark>,
     /// Whether the run is federated, and this machine has trained no step of it yet.
@@ -86,6 +88,7 @@ impl RunNotes {
             verdict: None,
             comparison: None,
             unexplained: None,
+            chance: None,
             remarks: Vec::new(),
             has_unused_data: false,
         }
@@ -131,6 +134,8 @@ impl RunNotes {
     pub(crate) fn explain_score(&mut self, run: &Run) {
         self.unexplained = (!run.data.is_drawn()).then(|| run.spec.clone());
         self.remarks = run.data.remarks().to_vec();
+        self.first.extend(covered_columns(&run.spec).map(|text| Note::about(Topic::Warning, text)));
+        self.chance = Some(ChanceWatch::new(&run.spec));
         if run.data.shape().test == 0 {
             self.last.push(Note::new(NO_SCORE));
         } else if run.spec.split_record().is_some_and(SplitRecord::may_leak) {
@@ -234,6 +239,7 @@ impl EventSink for RunNotes {
         }
         self.has_unused_data &= !matches!(event, Event::Training { .. });
 
+        self.last.extend(self.chance.as_mut().and_then(|watch| watch.warning(event)));
         if let Some((epoch, counts)) = ClassCounts::of_event(event)
             && let Some(spec) = self.unexplained.take_if(|spec| spec.epochs == epoch)
         {

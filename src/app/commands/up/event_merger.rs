@@ -165,6 +165,7 @@ impl EventMerger {
             }
             Event::FinalMetrics { .. } => Some("final metrics".to_owned()),
             Event::Classes(summary) => Some(format!("classes {}", summary.epoch)),
+            Event::Goodness(summary) => Some(format!("goodness {}", summary.epoch)),
             Event::Confusion { epoch, .. } => Some(format!("confusion {epoch}")),
             Event::Saved { file, .. } => {
                 self.is_saved |= *file == self.out;

@@ -32,7 +32,7 @@ function upToOne(_, least, most) {
 const charts = new Map();
 
 /** Draws a chart, and reuses the existing one if `names` and `theme` are unchanged. */
-function plot(id, { names, theme, data, x, log, show, range = shares }) {
+export function plot(id, { names, theme, data, x, log, show, range = shares, styles }) {
   const box = document.getElementById(id);
   const key = JSON.stringify([names, theme]);
   let chart = charts.get(id);
@@ -53,6 +53,7 @@ function plot(id, { names, theme, data, x, log, show, range = shares }) {
     stroke: layer(at, names.length),
     width: 2,
     dash: DASHES[at % DASHES.length],
+    ...styles?.[at],
     points: { show: data[0].length < 3 },
     spanGaps: true,
     // Without a cursor, the latest.
@@ -169,5 +170,5 @@ export function startCurves() {
       if (plot && plot.width !== target.clientWidth) plot.setSize({ width: target.clientWidth, height: HEIGHT });
     }
   });
-  for (const id of ['accuracy', 'loss']) watch.observe(document.getElementById(id));
+  for (const box of document.querySelectorAll('#accuracy, #loss, #goodness')) watch.observe(box);
 }

@@ -6,6 +6,7 @@ import { confusion } from './confusion.js';
 import { darkness } from './colours.js';
 import { curves, startCurves } from './curves.js';
 import { finalMetrics } from './final_metrics.js';
+import { goodness } from './goodness.js';
 import { grid, gridAsTable, startGrid } from './grid.js';
 import { head } from './header.js';
 import { History } from './history.js';
@@ -59,6 +60,7 @@ function draw() {
   if (late) {
     gridAsTable();
     curves(state, options);
+    goodness(state, options);
     confusion(state, options);
     finalMetrics(state);
     story(state, options);

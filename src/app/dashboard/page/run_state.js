@@ -30,7 +30,7 @@ export function fresh() {
     front: [], // the first chapter of each shard that is not done
     done: 0,
     job: null, stage: null, quick: null, // the latest `job`, `stage` and `quick-model` events
-    evals: [], confusion: null, classSummary: null,
+    evals: [], goodness: [], confusion: null, classSummary: null,
     finalMetrics: null, // for labels or a number, whose `metrics` events are in `evals`
     audits: new Map(), // by node: its latest counts
     timeline: emptyTimeline(), speedup: null,
@@ -247,6 +247,10 @@ const HANDLERS = {
   },
   'final-metrics'(state, event) {
     if (event.test?.metrics) state.finalMetrics = event;
+  },
+  goodness(state, event) {
+    if (!event.layers?.length || state.goodness.some((other) => other.epoch === event.epoch)) return;
+    state.goodness.splice(state.goodness.findLastIndex((other) => other.epoch < event.epoch) + 1, 0, event);
   },
   classes(state, event) {
     if (!(state.classSummary?.epoch > event.epoch)) state.classSummary = event;

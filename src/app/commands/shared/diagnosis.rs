@@ -1,0 +1,58 @@
+//! The warning that says why a Forward-Forward run has learnt nothing.
+
+use crate::{
+    events::{Event, LayerGoodness, Note, Topic},
+    model::report::{classes::ClassCounts, quality::percent},
+    spec::{Classifier, Spec},
+};
+
+/// A layer with a larger share of dead units passes on too little.
+const MOSTLY_DEAD: f64 = 0.5;
+
+/// Follows a run's events, to explain a last score that is no better than chance.
+pub(super) struct ChanceWatch {
+    last_epoch: u64,
+    lr: f32,
+    classifier: Classifier,
+    /// The figures of the last epoch, once they are known.
+    layers: Option<Vec<LayerGoodness>>,
+}
+
+impl ChanceWatch {
+    pub(super) fn new(spec: &Spec) -> Self {
+        Self {
+            last_epoch: spec.epochs,
+            lr: spec.network.lr,
+            classifier: spec.classifier,
+            layers: None,
+        }
+    }
+
+    /// The warning, if `event` shows that one is due.
+    pub(super) fn warning(&mut self, event: &Event) -> Option<Note> {
+        if let Event::Goodness(summary) = event
+            && summary.epoch == self.last_epoch
+        {
+            self.layers = Some(summary.layers.clone());
+        }
+        let (_, counts) = ClassCounts::of_event(event)?;
+        let layers = self.layers.take()?;
+        if !counts.is_at_chance() {
+            return None;
+        }
+
+        let lr = self.lr;
+        let reason = match layers.iter().position(|layer| layer.dead_share > MOSTLY_DEAD) {
+            Some(layer) => format!(
+                "{} of the units of layer {layer} are dead, so try a tenth of --lr {lr}",
+                percent(Some(layers[layer].dead_share))
+            ),
+            None if self.classifier == Classifier::Goodness => "its goodness does not tell the labels apart, so try more --epochs, or --classifier softmax".to_owned(),
+            None => format!(
+                "most units are alive, so try more --epochs, a larger --label-strength, or another rate than --lr {lr}"
+            ),
+        };
+        let text = format!("the model is no better than a constant answer; {reason}");
+        Some(Note::about(Topic::Warning, text))
+    }
+}
