@@ -145,7 +145,7 @@ macro_rules! builder {
                 let all = Self {
                     $($($($name: Some(*$spec_field),)? $($name: Some($network_field),)?)*)*
                     recipe: None,
-                    defaults: spec.quick_backbone().is_some_and(|id| id.is_jpeg()).then_some(spec::DefaultsVersion::V08),
+                    defaults: (extensions.is_typed || spec.quick_backbone().is_some_and(|id| id.is_jpeg())).then_some(spec::DefaultsVersion::V08),
                     tuned: network.layers.pretrained().filter(|pretrained| pretrained.described().is_some()),
                     target: None,
                     task: (spec.task() != spec::Task::Classification).then(|| spec.task()),

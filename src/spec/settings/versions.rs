@@ -123,6 +123,9 @@ impl SpecBuilder {
     /// The row of `--defaults`, without what the other settings rule out.
     pub(crate) fn resolved_defaults(&self) -> Defaults {
         let mut row = self.defaults.unwrap_or_default().row();
+        if self.repeats_earlier_run() {
+            row.rules = Rules::V07;
+        }
         // Typed layers may spell out an earlier run, and federated machines must choose alike.
         if self.layers.is_some() || self.is_federated() {
             row.photos = PhotoDefaults::default();
@@ -134,6 +137,24 @@ impl SpecBuilder {
         }
         row.photos.fast_decode &= self.split != Some(SplitRule::Ranked);
         row
+    }
+
+    fn spells_out_run(&self) -> bool {
+        let typed = self.by_flag();
+        OF_EVERY_RUN.split(' ').all(|flag| typed.contains_key(flag))
+    }
+
+    /// Whether this is a command as `inspect` of version 0.6.0 or 0.7.0 showed it. Later ones name their version.
+    fn repeats_earlier_run(&self) -> bool {
+        let declares_columns = self.categorical.is_some()
+            || self.missing.is_some()
+            || self.label_separator.is_some()
+            || self.time_column.is_some()
+            || self.decimal.is_some();
+        self.defaults.is_none()
+            && self.split == Some(SplitRule::Stable)
+            && !declares_columns
+            && self.spells_out_run()
     }
 
     /// What augmentation and normalisation have to preserve in these images.
@@ -154,8 +175,6 @@ impl SpecBuilder {
 
     /// Commands that leave nothing to the defaults keep their ids: that of the run, or only that of its data.
     pub(crate) fn split_plan(&self, reading: &Reading) -> SplitPlan {
-        let typed = self.by_flag();
-        let spells_out_run = OF_EVERY_RUN.split(' ').all(|flag| typed.contains_key(flag));
         let spells_out_data = reading.image_size.is_some()
             && reading.test_share.is_some()
             && self.features.is_some()
@@ -165,7 +184,7 @@ impl SpecBuilder {
         // Earlier versions refused this share, so there is no id to keep.
         if self.split == Some(SplitRule::Stable) || reading.test_share == Some(0.0) {
             SplitPlan::default()
-        } else if self.split.is_some() || spells_out_run {
+        } else if self.split.is_some() || self.spells_out_run() {
             SplitPlan::LEGACY
         } else if spells_out_data {
             SplitPlan::new(SplitRule::Ranked, None)
@@ -210,6 +229,15 @@ mod tests {
         let spelled_out = new().layers([960, 4]).defaults(DefaultsVersion::V08);
         assert_eq!(spelled_out.jpeg_features(), Some(false));
         assert_eq!(spelled_out.jpeg_photos(true).jpeg_features(), Some(true));
+    }
+
+    #[test]
+    fn a_command_that_spells_out_a_run_reads_its_data_as_before_unless_it_names_a_version() {
+        let spec = Spec::builder().build(&Data::open("digits:200+20").unwrap()).unwrap();
+        let all = SpecBuilder::of(&spec).split(SplitRule::Stable);
+        assert_eq!(all.resolved_defaults().rules, Rules::V07);
+        assert_eq!(all.defaults(DefaultsVersion::V08).resolved_defaults().rules, Rules::Current);
+        assert_eq!(Spec::builder().split(SplitRule::Stable).resolved_defaults(), V08);
     }
 
     #[test]
