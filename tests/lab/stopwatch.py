@@ -21,6 +21,7 @@ import threading
 import time
 
 PERIOD_US = 20_000
+LAST_WAIT_S = 600
 ONLY_FOR_NODES = {"--share-photos": 0, "--placement": 1, "--audit": 1}  # flag: number of values
 
 
@@ -81,6 +82,16 @@ def for_train(flags):
     return flags
 
 
+def until_all_have_the_model(first: Machine, helpers: list[Machine]) -> float:
+    """Waits for the helpers, and returns the seconds since Enter on the first machine."""
+    limit = time.monotonic() + LAST_WAIT_S
+    while not all("done" in helper.last for helper in helpers):
+        if time.monotonic() > limit:
+            sys.exit("a helper did not get the model")
+        time.sleep(0.1)
+    return time.monotonic() - first.began
+
+
 def measure(options, flags, folder, started):
     shares = [float(share) for share in options.shares.split(",")]
     model = folder / "model.safetensors"
@@ -101,6 +112,7 @@ def measure(options, flags, folder, started):
         time.sleep(0.1)
     together = time.monotonic() - first.began
     used = [machine.processor_seconds() for machine in [first, *helpers]]
+    everywhere = until_all_have_the_model(first, helpers) if options.last else None
     if alone:
         alone.run_freely()
         alone.reader.join(options.limit)
@@ -113,6 +125,7 @@ def measure(options, flags, folder, started):
         "speed_up": round(speed_up, 2),
         "efficiency": round(speed_up * shares[0] / sum(shares), 2),
         "together_s": round(together),
+        **({"speed_up_to_the_last": round(work / shares[0] / everywhere, 2), "last_s": round(everywhere)} if everywhere else {}),
         "before_the_run_s": round(first.first["ready"]),
         "alone_processor_s": round(work),
         "work_against_alone": round(sum(used) / work, 2),
@@ -142,6 +155,7 @@ def main():
     parser.add_argument("--weights")
     parser.add_argument("--warm", action="store_true", help="the helpers have the weights too")
     parser.add_argument("--alone", type=float)
+    parser.add_argument("--last", action="store_true", help="also time it until the last machine has the model")
     parser.add_argument("--limit", type=float, default=3000)
     parser.add_argument("--logs", help="a folder for each machine's events")
     cut = sys.argv.index("--")
