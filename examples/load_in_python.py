@@ -168,6 +168,12 @@ def by_maps(x, network, get):
             x = (x - mean[:, None, None]) / np.sqrt(var + 1e-5)[:, None, None]
             x = np.maximum(x + bias[:, None, None], 0)
     head, shards = network.get("head", "linear"), network["shards"]
+    contrast = network.get("contrast", {})
+    if contrast.get("goodness_head"):
+        # In each shard, each class owns a group of channels.
+        goodness = (x ** POWERS[contrast["goodness"]]).mean(axis=(2, 3)).reshape(len(x), shards, -1).mean(axis=1)
+        edges = np.arange(1, network["classes"]) * goodness.shape[1] // network["classes"]
+        return contrast["scale"] * np.stack([group.mean(axis=1) for group in np.split(goodness, edges, axis=1)], axis=1)
     x = averaged(x, 7 if head == "conv" else 4)
     for layer in {"linear": [], "mlp": ["head"], "conv": ["head", "head.next"]}[head]:
         # Each shard has hidden units of its own, which read its channels alone.
@@ -207,6 +213,10 @@ def scores(images, network, tensors):
         logits = [out @ head.T for out, head in zip(outputs, heads)]
         return np.mean(logits, axis=0), logits[-1]
     first = 1 if len(layers) > 1 else 0
+    if network["label_embedding"] == "none":
+        outputs = [out for _, out in pass_up(prepared(x), layers, network)]
+        logits = sum(out @ head.T for out, head in zip(outputs[first:], heads[first:]))
+        return logits, logits
     if network["label_embedding"] == "append":
         x = np.pad(x, ((0, 0), (classes, 0)))
     x[:, :classes] = strength / classes
@@ -261,7 +271,8 @@ def judge(folder, metadata, tensors):
         right += [(it.argmax(axis=1) == labels[part]).sum() for it in scores(images[part], network, tensors)]
     other = "last layer" if network["objective"] == "softmax" else "goodness"
     print(f"{'softmax':10} {100 * right[0] / len(labels):.2f} %")
-    print(f"{other:10} {100 * right[1] / len(labels):.2f} %")
+    if network["objective"] == "softmax" or network["label_embedding"] != "none":
+        print(f"{other:10} {100 * right[1] / len(labels):.2f} %")
 
 
 if __name__ == "__main__":

@@ -11,6 +11,7 @@ from torch.nn import functional as F
 COLOURS = torch.tensor([[1.0, 1, 1], [1, 0, -1], [1, -2, 1]]) / torch.tensor([[3.0], [2], [6]]).sqrt()
 SIGNS = torch.tensor([[[1.0, 1], [1, 1]], [[1, -1], [1, -1]], [[1, 1], [-1, -1]], [[1, -1], [-1, 1]]])
 DEVIATIONS = torch.tensor([[3.0, 0.7, 0.75, 0.3], [1.1, 0.075, 0.09, 0.05], [0.55, 0.05, 0.055, 0.05]])
+POWERS = {"squares": 2, "activities": 1}
 HIDDEN = {"linear": [], "mlp": ["head"], "conv": ["head", "head_next"]}
 
 
@@ -51,6 +52,11 @@ class Model(torch.nn.Module):
                 weight, bias = getattr(self, f"{name}_weight"), getattr(self, f"{name}_bias")
                 x = F.conv2d(x, weight, padding=1) if weight.dim() == 4 else F.linear(x.flatten(1), weight)
                 x = self.normed(F.max_pool2d(x, 2) if part.endswith("p2") else x, name, bias)
+        contrast, classes = self.net.get("contrast", {}), len(self.classes)
+        if contrast.get("goodness_head"):  # In each shard, each class owns a group of channels.
+            x = averaged(x.pow(POWERS[contrast["goodness"]]), 1).reshape(len(x), self.net["shards"], -1).mean(1)
+            groups = x.tensor_split([at * x.shape[1] // classes for at in range(1, classes)], 1)
+            return contrast["scale"] * torch.stack([group.mean(1) for group in groups], 1)
         x = averaged(x, 7 if self.net.get("head") == "conv" else 4)
         for name in HIDDEN[self.net.get("head", "linear")]:
             weight, shards = getattr(self, f"layers_{i}_{name}_weight"), self.net["shards"]
@@ -64,7 +70,7 @@ class Model(torch.nn.Module):
 
     def by_rows(self, x, first):
         """The logits and the goodness of each layer from `first` on."""
-        power = {"squares": 2, "activities": 1}[self.net.get("contrast", {}).get("goodness", "squares")]
+        power = POWERS[self.net.get("contrast", {}).get("goodness", "squares")]
         for i in range(len(self.net["layers"]) - 1):
             h = F.linear(x, getattr(self, f"layers_{i}_weight"), getattr(self, f"layers_{i}_bias")).relu()
             x = scaled(h, self.net["shards"], power)
@@ -85,6 +91,9 @@ class Model(torch.nn.Module):
                 logits = self.by_maps(x.unflatten(1, images.shape[1:]))
                 return logits.unflatten(0, (-1, len(images))).mean(0).softmax(1)
             return torch.stack([logits for logits, _ in self.by_rows(x, 0)]).mean(0).softmax(1)
+        if net["label_embedding"] == "none":
+            x = (x * 255 - 128) / 32 if net.get("standardized") else scaled(x)
+            return sum(logits for logits, _ in self.by_rows(x, int(len(net["layers"]) > 2))).softmax(1)
         x = F.pad(x, (classes, 0)) if net["label_embedding"] == "append" else x
         labels = torch.eye(classes) if self.by_goodness else torch.full((1, classes), 1 / classes)
         x = torch.stack([torch.cat([(net["label_strength"] * it).to(x).expand(len(x), -1), x[:, classes:]], 1) for it in labels], 1)

@@ -16,6 +16,7 @@ mod commands {
     mod data_sets;
     mod divergence;
     mod dry_runs;
+    mod embeddings;
     pub(crate) mod features;
     mod growing_data;
     mod kernels;
@@ -69,6 +70,6 @@ mod nodes {
     mod same_bytes;
     mod shared_features;
     mod shared_predict;
-    mod tasks;
+    pub(crate) mod tasks;
     pub(crate) mod texts;
 }

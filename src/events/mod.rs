@@ -225,7 +225,7 @@ pub enum Event {
         shard: u16,
         /// The chapter, from 0.
         chapter: u64,
-        /// Mean loss per sample.
+        /// Mean loss per sample, as the layer minimises it: with any label smoothing.
         loss: f64,
         /// The peer that trained it.
         peer: String,
@@ -285,7 +285,7 @@ pub enum Event {
     },
     /// What stands in for a large confusion matrix. It comes with more than 20 classes, when `confusion` would.
     Classes(ClassSummary),
-    /// Each layer's goodness on the test samples, with the goodness objective. It comes when `confusion` would.
+    /// Each layer's goodness and dead units on the test samples. It comes when `confusion` would: for layers that learn no goodness only at the end, and never for a tuning.
     Goodness(GoodnessSummary),
     /// The accuracy at the end of an epoch, on the test set.
     Eval {
@@ -295,7 +295,7 @@ pub enum Event {
         samples: u32,
         /// Accuracy of the heads, in one neutral pass.
         softmax_accuracy: f64,
-        /// Accuracy of choosing the label with the highest goodness; only with the goodness objective.
+        /// Accuracy of choosing the label with the highest goodness; only with the goodness objective and wrong labels.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         goodness_accuracy: Option<f64>,
         /// Accuracy of the last layer's head; only with the softmax objective.

@@ -134,7 +134,7 @@ pub struct ConfusedPair {
     pub count: u32,
 }
 
-/// How well the layers tell right labels from wrong ones.
+/// How well the layers tell positive samples from negative ones.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct GoodnessSummary {
@@ -150,10 +150,10 @@ pub struct GoodnessSummary {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LayerGoodness {
-    /// The mean goodness of a unit, with the right label.
-    pub positive: f64,
-    /// The same over all wrong labels.
-    pub negative: f64,
+    /// The mean goodness of a unit for positive samples, or in the right class's channels; null if the layer learns none.
+    pub positive: Option<f64>,
+    /// The mean goodness of a unit over all wrong labels, for hybrids, or in the other classes' channels; null likewise.
+    pub negative: Option<f64>,
     /// The share of the units that never fired.
     pub dead_share: f64,
 }

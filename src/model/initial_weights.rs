@@ -10,7 +10,7 @@ use safetensors::SafeTensors;
 use super::{error::ModelError, trained_network::Model};
 use crate::{
     backbone::tensors_in,
-    ff::{Network, Pretrained, Tensor},
+    ff::{LabelEmbedding, Network, Pretrained, Tensor},
     spec::{Run, Spec, Start, StartName},
 };
 
@@ -69,9 +69,19 @@ fn has_weights_for(pretrained: Pretrained, file: &[u8]) -> bool {
     pretrained.tensor_names().first().is_some_and(|name| file.tensor(name).is_ok())
 }
 
+/// An appended label widens the first layer, which `--layers` does not show.
+fn layers_in_words(spec: &Spec) -> String {
+    let layers = &spec.network.layers;
+    match spec.network.label_embedding {
+        LabelEmbedding::Append => format!("{layers} with an appended label"),
+        LabelEmbedding::Overlay | LabelEmbedding::None => layers.to_string(),
+    }
+}
+
 fn of_model(spec: &Spec, name: &Path, file: &[u8]) -> Result<Network, ModelError> {
     let model = Model::read(name, file)?.into_start(Some(spec.form.is_fine_tuning()));
-    let keeps_heads = spec.has_outputs_of(&model.spec);
+    let had_heads = !model.spec.network.layers.contrast().goodness_head;
+    let keeps_heads = had_heads && spec.has_outputs_of(&model.spec);
     let known = model.network.tensors();
     let tensors = Network::init(spec.network.clone()).tensors().into_iter().map(|tensor| {
         if is_of_head(&tensor) && !keeps_heads {
@@ -81,8 +91,8 @@ fn of_model(spec: &Spec, name: &Path, file: &[u8]) -> Result<Network, ModelError
             known.iter().find(|other| other.name == tensor.name && other.shape == tensor.shape);
         same.cloned().ok_or_else(|| ModelError::Start {
             path: name.display().to_string(),
-            its: model.spec.network.layers.to_string(),
-            wanted: spec.network.layers.to_string(),
+            its: layers_in_words(&model.spec),
+            wanted: layers_in_words(spec),
         })
     });
     let tensors = tensors.collect::<Result<Vec<_>, _>>()?;

@@ -18,7 +18,7 @@ pub(crate) use crate::ff::{Fit, HeldOut};
 pub use error::ModelError;
 pub(crate) use export_hint::{how_to_export, quoted};
 pub use formats::Format;
-pub(crate) use formats::{FileKind, check_transformers_folder};
+pub(crate) use formats::{FileKind, check_transformers_folder, npy_header};
 pub(crate) use initial_weights::{begin_like, begin_with, renew_start};
 pub use labels::MismatchError;
 pub(crate) use labels::{known_labels_in, unknown_labels};

@@ -124,25 +124,25 @@ pub(crate) fn score<L: Layers>(
         softmax_correct: found.softmax_correct,
         other_correct: other_correct(spec, found),
     };
-    let mut events = Vec::from_iter(goodness_event(&spec.network, epoch, &activity));
+    let mut events = Vec::from_iter(goodness_event(spec, epoch, &activity));
     events.extend(judged.events(epoch, is_last, are_ranked));
     Ok((score, events))
 }
 
-fn goodness_event(network: &NetworkSpec, epoch: u64, activity: &[LayerActivity]) -> Option<Event> {
-    // JSON has no word for a goodness that has overflowed.
-    let overflows = activity
-        .iter()
-        .any(|layer| !(layer.positive_goodness() + layer.negative_goodness()).is_finite());
-    if activity.is_empty() || overflows {
+fn goodness_event(spec: &Spec, epoch: u64, activity: &[LayerActivity]) -> Option<Event> {
+    // Layers without a goodness draw no curve. Their dead units only explain the last score.
+    let has_goodness = activity.first()?.goodness().is_some();
+    if !has_goodness && epoch < spec.epochs {
         return None;
     }
-    let layers = activity.iter().map(|layer| LayerGoodness {
-        positive: layer.positive_goodness(),
-        negative: layer.negative_goodness(),
-        dead_share: layer.dead_share(),
+
+    let layers = activity.iter().map(|layer| {
+        // JSON has no word for a goodness that has overflowed.
+        let goodness = layer.goodness().filter(|both| both.iter().all(|side| side.is_finite()));
+        let [positive, negative] = goodness.map_or([None; 2], |both| both.map(Some));
+        LayerGoodness { positive, negative, dead_share: layer.dead_share() }
     });
-    let threshold = network.layers.contrast().used_threshold();
+    let threshold = spec.network.layers.contrast().used_threshold().filter(|_| has_goodness);
     Some(Event::Goodness(GoodnessSummary { epoch, threshold, layers: layers.collect() }))
 }
 
@@ -222,11 +222,7 @@ const LONG_SCORE: u64 = 20_000_000_000;
 /// Whether peers split the last score among them.
 pub(crate) fn shares_last_score(spec: &Spec, test_samples: u32) -> bool {
     let network = &spec.network;
-    let passes = if network.objective == Objective::Goodness {
-        network.classes
-    } else {
-        network.views.into()
-    };
+    let passes = if network.embeds_labels() { network.classes } else { network.views.into() };
     let macs = network.shards().into_iter().map(|shard| network.product_macs(shard));
     let work =
         macs.fold(0, u64::saturating_add).saturating_mul(passes as u64 * u64::from(test_samples));
@@ -288,7 +284,7 @@ impl<L: Layers> Layers for Scored<'_, L> {
     }
 }
 
-/// Correct answers of the second classifier: goodness, or the last layer with the softmax objective.
+/// Correct answers of the second classifier: goodness, or the last layer with the softmax objective. With hybrids it is 0.
 #[must_use]
 pub fn other_correct(spec: &Spec, found: &Evaluation) -> u32 {
     match spec.network.objective {
@@ -333,14 +329,13 @@ pub(crate) fn eval_event(spec: &Spec, score: &Score) -> Event {
         return metrics_event(spec.target(), score);
     }
     let fraction = |correct: u32| f64::from(correct) / f64::from(score.samples.max(1));
-    let other =
-        |objective| (spec.network.objective == objective).then(|| fraction(score.other_correct));
+    let other = fraction(score.other_correct);
     Event::Eval {
         epoch: score.epoch,
         samples: score.samples,
         softmax_accuracy: fraction(score.softmax_correct),
-        goodness_accuracy: other(Objective::Goodness),
-        last_layer_accuracy: other(Objective::Softmax),
+        goodness_accuracy: spec.network.embeds_labels().then_some(other),
+        last_layer_accuracy: (spec.network.objective == Objective::Softmax).then_some(other),
     }
 }
 

@@ -37,6 +37,7 @@ impl SpecBuilder {
 
     /// Refuses the settings that do not fit a task. It needs no data, so it comes before any work.
     pub(crate) fn check_for_task(&self, task: Task) -> Result<(), SpecError> {
+        require(self.limit != Some(0), "limit", 0, Problem::Limit)?;
         let name = name_of(&task);
         require(
             self.task.is_none_or(|typed| typed == task),
@@ -54,17 +55,13 @@ impl SpecBuilder {
         )?;
 
         if task == Task::Classification {
-            return Ok(());
+            return self.check_typed_variant();
         }
 
         let for_classes = [
             ("objective", self.objective == Some(Objective::Goodness)),
             ("classifier", self.classifier == Some(Classifier::Goodness)),
             ("negatives", self.negatives.is_some_and(|negatives| negatives != Negatives::None)),
-            ("goodness", self.goodness.is_some()),
-            ("loss", self.loss.is_some()),
-            ("threshold", self.threshold.is_some()),
-            ("symba_alpha", self.symba_alpha.is_some()),
             ("recipe", self.recipe == Some(Preset::Paper)),
             ("placement", self.placement == Some(Placement::Federated)),
             ("balance", self.balance == Some(true)),
@@ -73,18 +70,58 @@ impl SpecBuilder {
             ("classes", self.classes.is_some()),
         ];
 
-        let typed = self.by_flag();
-        for (setting, is_set) in for_classes {
-            let value = typed.get(&setting.replace('_', "-")).map_or("", String::as_str);
-            require(!is_set, setting, value, Problem::ForClasses { task: name.clone() })?;
+        for (setting, is_set) in self.variant_settings().into_iter().chain(for_classes) {
+            let problem = Problem::ForClasses { task: name.clone() };
+            require(!is_set, setting, self.typed_value(setting), problem)?;
         }
         Ok(())
     }
 
+    /// The settings that vary Forward-Forward, and whether each is given.
+    fn variant_settings(&self) -> [(&'static str, bool); 6] {
+        [
+            ("goodness", self.goodness.is_some()),
+            ("loss", self.loss.is_some()),
+            ("threshold", self.threshold.is_some()),
+            ("goodness_scale", self.goodness_scale.is_some()),
+            ("negative_data", self.negative_data.is_some()),
+            ("goodness_head", self.has_goodness_head()),
+        ]
+    }
+
+    /// Refuses the variants that are wrong whatever the data and an initial model are.
+    fn check_typed_variant(&self) -> Result<(), SpecError> {
+        if self.tune == Some(true) {
+            for (setting, is_set) in self.variant_settings() {
+                require(!is_set, setting, self.typed_value(setting), Problem::TunedVariant)?;
+            }
+        }
+
+        let contrast = self.contrast();
+        contrast.check_ranges().map_err(|error| self.refusal(error))?;
+        if self.loss.is_none() {
+            return Ok(());
+        }
+        let usual = if self.has_goodness_head() { Objective::Softmax } else { Objective::Goodness };
+        contrast
+            .check_effect(self.objective.unwrap_or(usual), self.given_variant())
+            .map_err(|error| self.refusal(error))
+    }
+
+    fn refusal(&self, error: ff::SpecError) -> SpecError {
+        let setting = setting_of(&error);
+        SpecError { setting, value: self.typed_value(setting), problem: error.into() }
+    }
+
     /// The checked spec of these settings and the plain defaults.
     pub(super) fn build_without_recipe(&self, data: &Data) -> Result<Spec, SpecError> {
-        let shape = data.shape();
+        let shape = self.limited_shape(data);
         let mut spec = self.with_defaults(shape.values(), shape.classes, shape.train);
+        let mut contrast = spec.network.layers.contrast();
+        if contrast.is_unsupervised() {
+            contrast.image_size = [shape.height, shape.columns()];
+            spec.network.layers = spec.network.layers.with_contrast(contrast);
+        }
         spec.data = data.id().to_owned();
         spec.form = SampleForm::of(data);
         spec.set_target(fit_target(data));
@@ -96,8 +133,12 @@ impl SpecBuilder {
         self.check_reading(&spec)?;
         self.check_network(&spec)?;
         spec.check_branches()?;
-        let is_trained = spec.classifier.suits(spec.network.objective);
-        require(is_trained, "classifier", name_of(&spec.classifier), Problem::NoGoodness)?;
+        require(
+            spec.has_trained_classifier(),
+            "classifier",
+            name_of(&spec.classifier),
+            Problem::NoGoodness,
+        )?;
 
         if self.is_federated() {
             spec.check_privacy()?;
@@ -112,6 +153,10 @@ impl SpecBuilder {
         let samples = shape.train;
         let fits = (least..=MAX_CLASSES).contains(&classes);
         require(fits, "classes", classes, Problem::Classes { least })?;
+        if let Some(limit) = self.limit {
+            let has_all = spec.task() != Task::Classification || limit as usize >= least;
+            require(has_all, "limit", limit, Problem::Limit)?;
+        }
         up_to(MAX_EPOCHS, "epochs", spec.epochs, Problem::Epochs)?;
         up_to(samples.into(), "batch_size", batch_size as u64, Problem::BatchSize { samples })?;
         let is_allowed = self.is_federated() || self.epoch_steps.is_none();
@@ -211,14 +256,7 @@ impl SpecBuilder {
         // A spec cannot tell a typed default from none.
         let variant =
             network.layers.contrast().check_effect(network.objective, self.given_variant());
-        if let Err(error) = network.check().and(variant) {
-            let setting = setting_of(&error);
-            return Err(SpecError {
-                setting,
-                value: self.typed_value(setting),
-                problem: error.into(),
-            });
-        }
+        network.check().and(variant).map_err(|error| self.refusal(error))?;
 
         let conflicts = self.keep_brightness == Some(true) && network.contrast_normalization;
         require(!conflicts, "keep_brightness", true, Problem::Brightness)?;
@@ -233,6 +271,10 @@ impl SpecBuilder {
 }
 
 impl Spec {
+    pub(super) fn has_trained_classifier(&self) -> bool {
+        self.classifier == Classifier::Softmax || self.network.embeds_labels()
+    }
+
     pub(super) fn shard_count(&self) -> usize {
         self.network.shards().len() + usize::from(self.network.feedback_shard().is_some())
     }

@@ -33,7 +33,7 @@ pub enum Classifier {
 }
 
 impl Classifier {
-    /// Whether the objective trains it.
+    /// Whether the objective can train it. Goodness also needs [labels in the input](crate::ff::NetworkSpec::embeds_labels).
     #[must_use]
     pub fn suits(self, objective: Objective) -> bool {
         self == Self::Softmax || objective == Objective::Goodness

@@ -102,7 +102,7 @@ pub enum Problem {
     #[error(transparent)]
     Network(#[from] ff::SpecError),
     /// A classifier that the objective does not train.
-    #[error("the softmax objective has no goodness classifier; leave it out")]
+    #[error("the softmax objective and hybrids have no goodness classifier; leave it out")]
     NoGoodness,
     /// Adaptive negatives in a federated run.
     #[error(
@@ -246,6 +246,12 @@ pub enum Problem {
     /// No fit for the probe, or too many.
     #[error("choose 1 to {}", LinearProbe::MAX_FITS)]
     ProbeFits,
+    /// A limit that leaves no training sample, or none of some class.
+    #[error("choose 1 or more, and at least as many as there are classes")]
+    Limit,
+    /// A variant of Forward-Forward for a pretrained network.
+    #[error("a tuning learns by its heads, not by goodness; leave out this flag or --tune")]
+    TunedVariant,
     /// The data were read for another task.
     #[error("the data were read for another task; read them with this one")]
     Task,

@@ -32,6 +32,8 @@ pub(crate) struct NamedSettings {
     pub(crate) probe_init: bool,
     /// The fits of which that probe is the mean, if there are several.
     pub(crate) probe_fits: Option<usize>,
+    /// The number of training samples that it learns from, if not all.
+    pub(crate) limit: Option<u32>,
     /// Whether small photos are stored at their own size.
     pub(crate) compact_photos: bool,
     /// The bytes of all photos, if they are stored as JPEG. Helpers check their room by it.

@@ -64,6 +64,10 @@ impl SpecBuilder {
             settings.probe_init == Some(true) && data.sample_kind() != SampleKind::Photos;
         spec.set_named_settings(&NamedSettings {
             calibration_limit: None,
+            // Federated machines must agree on the spec, however many samples each has.
+            limit: self
+                .limit
+                .filter(|limit| *limit < data.shape().train || settings.is_federated()),
             compact_photos: data.has_compact_photos() && !settings.is_federated(),
             jpeg_bytes: data.jpeg_bytes(),
             probe_init,

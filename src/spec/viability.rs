@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     data::Data,
-    ff::{self, Head, LabelEmbedding, NetworkSpec, Norm, Objective},
+    ff::{self, Head, LabelEmbedding, NetworkSpec, Norm},
     spec::checkpoint,
 };
 
@@ -59,8 +59,7 @@ impl Spec {
             network.label_embedding == LabelEmbedding::Overlay && inputs <= network.classes;
         require(!is_hidden, "label_embedding", "overlay", Problem::HiddenInputs)?;
 
-        let needs_label =
-            network.objective == Objective::Goodness && self.classifier == Classifier::Goodness;
+        let needs_label = network.embeds_labels() && self.classifier == Classifier::Goodness;
         require(!needs_label || network.label_strength > 0.0, "label_strength", 0, Problem::NoLabel)
     }
 
@@ -99,7 +98,7 @@ mod tests {
     use super::*;
     use crate::{
         data::Source,
-        ff::{Architecture, Encoding},
+        ff::{Architecture, Encoding, Objective},
         spec::{Recipe, Run},
     };
 

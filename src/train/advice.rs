@@ -17,7 +17,7 @@ use crate::{
     ff::{LabelEmbedding, Objective},
     spec::{ActivationKind, Features, Placement, Run, Spec, SpecBuilder, default_feature_count},
     system::pool::Pool,
-    text::duration,
+    text::{duration, thousands},
 };
 
 /// Says why a run trains on pixels, and how to get features instead. `None` unless the samples are pixels that might be photos.
@@ -282,6 +282,12 @@ pub(crate) fn covered_columns(spec: &Spec) -> Option<String> {
     let names =
         listed_names(&Vec::from_iter(covered.map(|inputs| Column::source(inputs).to_owned())));
     Some(format!("the label overwrites the inputs of {names}; --label-embedding append keeps them"))
+}
+
+/// Says that the run leaves training samples out.
+pub(crate) fn sample_limit(spec: &Spec) -> Option<String> {
+    let samples = thousands(spec.named_settings().limit?.into());
+    Some(format!("it trains on at most {samples} of the training samples (--limit)"))
 }
 
 #[cfg(test)]

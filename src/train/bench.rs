@@ -242,7 +242,7 @@ impl Bench {
 fn activation_batches(spec: &NetworkSpec) -> Vec<BatchCost> {
     let shards = (0..spec.depth()).map(|layer| Shard { layer, index: 0 });
     let costs = shards.map(|shard| {
-        let shape = (spec.objective.passes() * spec.batch_size, spec.width(shard));
+        let shape = (spec.passes() * spec.batch_size, spec.width(shard));
         let states = Array2::from_shape_fn(shape, |(i, j)| ((i + 7 * j) % 256) as f32);
         let logits = Array2::zeros((spec.batch_size, spec.output_logits()));
         let activations = Activations { states, logits };

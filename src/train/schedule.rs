@@ -56,11 +56,11 @@ impl Schedule {
         let seed = run.spec.network.seed;
         let n = run.data.shape().train;
         let balanced_set = run.spec.extensions().balanced.then(|| run.data.clone());
-        let held_out = run.spec.held_out().to_vec();
-        let learnt = n - held_out.iter().filter(|sample| **sample < n).count() as u32;
+        let unused = unused_samples(&run.spec, &run.data);
+        let learnt = n - unused.iter().filter(|sample| **sample < n).count() as u32;
         let order: Order = Box::new(move |epoch| {
             let mut order = epoch_order(seed, epoch, n);
-            order.retain(|sample| held_out.binary_search(sample).is_err());
+            order.retain(|sample| unused.binary_search(sample).is_err());
             match &balanced_set {
                 Some(data) => balanced(&order, data.train_split().labels()),
                 None => order,
@@ -116,6 +116,10 @@ impl Schedule {
         let blocks =
             Vec::from_iter(backbone.networks().flat_map(|id| pretrained_of(&id).feature_blocks()));
         let mut samples = epoch_order(network.seed, 0, self.data.shape().train);
+        if self.spec.named_settings().limit.is_some() {
+            let unused = unused_samples(&self.spec, &self.data);
+            samples.retain(|sample| unused.binary_search(sample).is_err());
+        }
         let fits =
             self.spec.named_settings().probe_fits.unwrap_or(1).clamp(1, LinearProbe::MAX_FITS);
         samples.truncate(fits * LinearProbe::MAX_SAMPLES);
@@ -284,12 +288,42 @@ impl Schedule {
     }
 }
 
-/// Returns as many samples as `order` has, with the classes in turn. A small class starts again when its samples run out.
-fn balanced(order: &[u32], labels: &[Label]) -> Vec<u32> {
+/// The training samples that no step learns from, in ascending order: those that are held out, and those beyond `--limit`.
+fn unused_samples(spec: &Spec, data: &Data) -> Vec<u32> {
+    let mut unused = spec.held_out().to_vec();
+    if let Some(limit) = spec.named_settings().limit {
+        // The seed has no part in it, so that runs of several seeds learn the same samples.
+        let mut samples = epoch_order(0, 0, data.shape().train);
+        samples.retain(|sample| unused.binary_search(sample).is_err());
+        unused.extend(interleaved(&samples, data.train_split().labels()).skip(limit as usize));
+        unused.sort_unstable();
+    }
+    unused
+}
+
+/// The samples in an order whose every beginning has the classes in proportion. One sample of each class comes first.
+fn interleaved(samples: &[u32], labels: &[Label]) -> impl Iterator<Item = u32> {
+    let mut places = Vec::new();
+    for class in by_class(samples, labels).into_values() {
+        for (at, sample) in class.iter().enumerate() {
+            places.push((at as f64 / class.len() as f64, *sample));
+        }
+    }
+    places.sort_by(|one, other| one.0.total_cmp(&other.0));
+    places.into_iter().map(|(_, sample)| sample)
+}
+
+fn by_class(samples: &[u32], labels: &[Label]) -> BTreeMap<Label, Vec<u32>> {
     let mut classes = BTreeMap::<Label, Vec<u32>>::new();
-    for &sample in order {
+    for &sample in samples {
         classes.entry(labels[sample as usize]).or_default().push(sample);
     }
+    classes
+}
+
+/// Returns as many samples as `order` has, with the classes in turn. A small class starts again when its samples run out.
+fn balanced(order: &[u32], labels: &[Label]) -> Vec<u32> {
+    let classes = by_class(order, labels);
     let rounds = (0..order.len())
         .flat_map(|round| classes.values().map(move |class| class[round % class.len()]));
     rounds.take(order.len()).collect()
@@ -303,4 +337,34 @@ pub(super) fn right_outputs(spec: &Spec, data: &Data, samples: &[u32]) -> Array2
 fn labels_of(data: &Data, samples: &[u32]) -> Vec<Label> {
     let labels = data.train_split().labels();
     samples.iter().map(|&sample| labels[sample as usize]).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::data::label::class_sizes;
+
+    #[test]
+    fn a_limit_keeps_the_same_samples_in_all_epochs_and_for_all_seeds() {
+        let data = Data::open("digits:1000+10").unwrap();
+        let learnt = |limit, seed| {
+            let settings = Spec::builder().limit(limit).seed(seed).batch_size(50).epochs(3);
+            let run = settings.check(data.clone()).unwrap();
+            assert_eq!(run.spec.network.steps_per_epoch, u64::from(limit / 50));
+            let mut schedule = Schedule::new(&run, 1).unwrap();
+            BTreeSet::from_iter(
+                (0..run.spec.network.steps).flat_map(|step| schedule.samples_of(step)),
+            )
+        };
+        let few = learnt(200, 1);
+        assert!(few.len() == 200 && few == learnt(200, 2) && few.is_subset(&learnt(400, 1)));
+
+        let labels = data.train_split().labels();
+        let kept = class_sizes(few.iter().map(|sample| labels[*sample as usize]));
+        for (kept, all) in kept.into_iter().zip(class_sizes(labels.iter().copied())) {
+            assert!((5 * kept).abs_diff(all) <= 5, "{kept} of {all}");
+        }
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fs};
 
-use crate::nodes::{adapters::last, texts::run};
+use crate::nodes::{adapters::last, tasks::assert_three_nodes_with_a_kill_equal_one, texts::run};
 
 const TRAIN: &str = "train --json --store=none --data=digits:2000+200 --layers=784,64,64 --epochs=6 --batch-size=50";
 
@@ -16,7 +16,7 @@ fn each_variant_learns_and_is_verified() {
         "--threshold=2",
         "--goodness=activities",
         "--loss=symba",
-        "--loss=symba --symba-alpha=8",
+        "--loss=symba --goodness-scale=8",
     ] {
         let trained = run(folder, &format!("{TRAIN} {flags} --out=model"));
         assert!(last(&trained, "eval")["softmax_accuracy"].as_f64() > Some(0.5), "{flags}");
@@ -27,7 +27,7 @@ fn each_variant_learns_and_is_verified() {
         assert!(models.insert(last(&trained, "done")["model"].to_string()), "{flags}");
         assert_eq!(run(folder, "verify model").code, 0, "{flags}");
     }
-    assert!(run(folder, "inspect model").out.contains("--symba-alpha 8"));
+    assert!(run(folder, "inspect model").out.contains("--goodness-scale 8"));
 
     let continued = run(folder, &format!("{TRAIN} --init=model --loss=hinton"));
     assert_eq!(continued.code, 0, "{}", continued.err);
@@ -40,6 +40,66 @@ fn each_variant_learns_and_is_verified() {
     assert_eq!(plain, spelt);
 }
 
+const CONVOLUTIONS: &str = "train --json --store=none --data=digits:1000+200 --goodness-head --layers=1x28x28,16c3p2,20c3p2+20c3 --epochs=4";
+
+#[test]
+fn hybrids_and_goodness_heads_learn_and_are_verified() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    for train in [&format!("{TRAIN} --negative-data=hybrids"), CONVOLUTIONS] {
+        let trained = run(folder, &format!("{train} --out=model"));
+        let score = last(&trained, "eval");
+        assert!(score["softmax_accuracy"].as_f64() > Some(0.5), "{train}: {score}");
+        assert!(score["goodness_accuracy"].is_null());
+        let top = &last(&trained, "goodness")["layers"][1];
+        assert!(top["positive"].as_f64() > top["negative"].as_f64(), "{train}: {top}");
+
+        assert_eq!(run(folder, "verify model").code, 0, "{train}");
+        let continued =
+            run(folder, "train --json --store=none --data=digits:500+50 --init=model --epochs=1");
+        assert!(last(&continued, "goodness")["layers"][1]["negative"].is_number());
+    }
+
+    let continued = "train --json --store=none --data=digits:500+50 --init=model --epochs=1";
+    for head in ["false", "true"] {
+        let changed = run(folder, &format!("{continued} --goodness-head={head} --out=model"));
+        assert_eq!(changed.code, 0, "{}", changed.err);
+    }
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn three_nodes_with_a_kill_train_each_variant_as_one_does() {
+    // Each run lasts long enough for the doomed node to get work.
+    for variant in [
+        "--layers=784,64,64,64 --epochs=120 --goodness=activities --threshold=0.5",
+        "--layers=784,64,64,64 --epochs=120 --loss=symba --negatives=adaptive",
+        "--layers=784,64,64,64 --epochs=120 --negative-data=hybrids --products=i8",
+        "--layers=1x28x28,20c3p2,24c3p2 --epochs=40 --goodness-head --branches=2 --limit=1000",
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let flags = format!("--data=digits:4000+100 --shards=2 {variant}");
+        assert_three_nodes_with_a_kill_equal_one(folder.path(), &flags, "eval");
+    }
+}
+
+#[test]
+fn a_limit_shortens_the_epochs_and_is_part_of_the_run() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let limited = run(folder, &format!("{TRAIN} --limit=500 --out=model"));
+    assert_eq!(last(&limited, "ready")["steps"], 60);
+    assert_eq!(last(&limited, "eval")["samples"], 200);
+    assert!(run(folder, "inspect model").out.contains("--limit 500"));
+    assert_eq!(run(folder, "verify model").code, 0);
+    let planned = run(folder, &format!("{TRAIN} --limit=500 --dry-run"));
+    assert!(planned.out.contains("at most 500"), "{}", planned.out);
+
+    let [plain, ample] = ["--seed=1", "--limit=2000"]
+        .map(|flags| last(&run(folder, &format!("{TRAIN} {flags}")), "ready")["run"].clone());
+    assert_eq!(plain, ample);
+}
+
 #[test]
 fn bad_combinations_are_refused_before_any_work() {
     let folder = tempfile::tempdir().unwrap();
@@ -49,7 +109,17 @@ fn bad_combinations_are_refused_before_any_work() {
         ("--loss=symba --threshold=2", "--threshold 2: only --loss hinton"),
         ("--objective=softmax --loss=hinton", "--loss hinton: it is for the goodness objective"),
         ("--loss=symba --threshold=1", "only --loss hinton"),
-        ("--symba-alpha=2", "needs --loss symba"),
+        ("--goodness-scale=2", "needs --loss symba"),
+        ("--negative-data=hybrids --negatives=adaptive", "the layers see no label"),
+        ("--negative-data=hybrids --label-embedding=append", "the layers see no label"),
+        ("--negative-data=hybrids --classifier=goodness", "hybrids have no goodness classifier"),
+        ("--negative-data=hybrids --objective=softmax", "--objective goodness"),
+        ("--goodness-head", "it needs convolutions"),
+        ("--goodness-head --objective=goodness", "--objective softmax"),
+        ("--limit=0", "choose 1 or more"),
+        ("--limit=9", "as many as there are classes"),
+        ("--tune --loss=symba", "leave out this flag or --tune"),
+        ("--limit=20", "--batch-size 50"),
         ("--threshold=0", "above 0"),
         ("--threshold=NaN", "above 0"),
     ] {
@@ -71,6 +141,8 @@ fn a_run_at_chance_and_a_label_over_columns_are_explained() {
         "{}",
         dead.out
     );
+    let softmax = run(folder, &format!("{TRAIN} --objective=softmax --lr=0 --head-lr=0"));
+    assert!(softmax.out.contains("most units are alive"), "{}", softmax.out);
     assert!(!run(folder, TRAIN).out.contains("constant answer"));
 
     let rows = (0..90).map(|at| {

@@ -13,12 +13,14 @@ import time
 import torch
 
 CLASSES, LR, HEAD_LR, DECAY, HEAD_DECAY, PEER, SAMPLES = 10, 0.01, 0.1, 0.001, 0.003, 0.03, 60_000
+BLUR = (torch.eye(28) + torch.eye(28).roll(1, 0)).div(2).matrix_power(4)
 
 
 class Layer:
     """Weights, bias and head of a layer, with smoothed gradients."""
 
-    def __init__(self, inputs, width):
+    def __init__(self, inputs, width, variant):
+        self.variant = variant
         self.values = [torch.randn(inputs, width) / inputs**0.5, torch.zeros(width), torch.zeros(width, CLASSES)]
         self.smooth = [torch.zeros_like(value) for value in self.values]
         self.peers = torch.full((width,), 0.5)
@@ -28,14 +30,19 @@ class Layer:
         weights, bias, head = self.values
         width = weights.shape[1]
         h = torch.relu(torch.addmm(bias, x, weights))
-        goodness = (h * h).sum(1)
-        states = h * torch.rsqrt(goodness / width + 1e-12)[:, None]
+        squares = self.variant.goodness == "squares"
+        goodness = (h * h if squares else h).sum(1)
+        states = h * (torch.rsqrt if squares else torch.reciprocal)(goodness / width + 1e-12)[:, None]
         positive, negative = h[:batch], h[batch : 2 * batch]
         self.peers.mul_(0.9).add_(positive.mean(0), alpha=0.1)
-        up = torch.sigmoid(width - goodness[:batch])[:, None] * positive + PEER * (self.peers.mean() - self.peers)
-        down = -torch.sigmoid(goodness[batch : 2 * batch] - width)[:, None] * negative
+        if not squares:
+            positive, negative = 0.5 * positive.sign(), 0.5 * negative.sign()
+        good, bad = goodness[:batch], goodness[batch : 2 * batch]
+        violations = (width - good, bad - width) if self.variant.loss == "hinton" else [4 * (bad - good) / width] * 2
+        up = torch.sigmoid(violations[0])[:, None] * positive + PEER * (self.peers.mean() - self.peers)
+        down = -torch.sigmoid(violations[1])[:, None] * negative
         directions = torch.cat([up, down])
-        neutral = states[2 * batch :]
+        neutral = states[2 * batch :] if len(x) > 2 * batch else states[:batch]
         logits = below + neutral @ head
         errors = torch.nn.functional.one_hot(labels, CLASSES) - torch.softmax(logits, 1)
         gradients = [x[: 2 * batch].T @ directions, directions.sum(0), neutral.T @ errors]
@@ -66,6 +73,16 @@ def images(batch, data, every_label):
     return x * torch.rsqrt((x * x).mean(1, keepdim=True) + 1e-12), labels
 
 
+def hybrids(batch, data, every_label):
+    """Images of 28 x 28 pixels and their hybrids, each row of mean square 1."""
+    samples = torch.randint(len(data), (batch,))
+    pixels = data[samples].float() / 255
+    # One product each way does all passes of the blur.
+    masks = (BLUR @ torch.randn(batch, 28, 28).sign() @ BLUR).flatten(1) < 0
+    x = torch.cat([pixels, torch.where(masks, pixels.roll(1, 0), pixels)])
+    return x * torch.rsqrt((x * x).mean(1, keepdim=True) + 1e-12), every_label[samples]
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--layers", default="784,1000,1000,1000")
@@ -73,18 +90,21 @@ def main():
     parser.add_argument("--threads", type=int, default=1)
     parser.add_argument("--wire", choices=["u8", "f32"], default="u8")
     parser.add_argument("--seconds", type=float, default=8.0)
+    parser.add_argument("--goodness", choices=["squares", "activities"], default="squares")
+    parser.add_argument("--loss", choices=["hinton", "symba"], default="hinton")
+    parser.add_argument("--negative-data", choices=["wrong-labels", "hybrids"], default="wrong-labels")
     args = parser.parse_args()
     torch.set_num_threads(args.threads)
     torch.set_grad_enabled(False)
     torch.manual_seed(1)
     widths, batch = [int(width) for width in args.layers.split(",")], args.batch_size
-    layers = [Layer(*shape) for shape in zip(widths, widths[1:])]
+    layers = [Layer(*shape, args) for shape in zip(widths, widths[1:])]
 
     data = torch.randint(256, (SAMPLES, widths[0]), dtype=torch.uint8)
     every_label = torch.randint(CLASSES, (SAMPLES,))
 
     def step():
-        x, labels = images(batch, data, every_label)
+        x, labels = (hybrids if args.negative_data == "hybrids" else images)(batch, data, every_label)
         logits = torch.zeros(batch, CLASSES)
         for layer in layers:
             if layer is not layers[0] and args.wire == "u8":

@@ -47,6 +47,13 @@ class Layer(nn.Module):
         return torch.relu(self.norm(self.pool(self.filters(self.lower(x)))))
 
 
+class GoodnessHead(nn.Module):
+    """The mean square of each class's channels."""
+
+    def forward(self, x):
+        return 4 * x.square().mean((2, 3)).unflatten(1, (CLASSES, -1)).mean(2)
+
+
 class Muon(torch.optim.Optimizer):
     """Filters follow their smoothed gradient, made orthogonal (Jordan et al. 2024)."""
 
@@ -82,6 +89,7 @@ def main():
     parser.add_argument("--optimizer", choices=["muon", "adam"], default="muon")
     parser.add_argument("--whiten", action="store_true")
     parser.add_argument("--seconds", type=float, default=10.0)
+    parser.add_argument("--goodness-head", action="store_true")
     args = parser.parse_args()
     torch.set_num_threads(args.threads)
     torch.manual_seed(1)
@@ -90,6 +98,8 @@ def main():
     layers, read, height = [], planes * (8 if args.whiten else 1), side
     for word in words:
         layers.append(Layer(read, word, height))
+        if args.goodness_head:
+            layers[-1].head = GoodnessHead()
         read, height = layers[-1].channels, layers[-1].side
     form = torch.channels_last if args.memory == "channels-last" else torch.contiguous_format
     layers = [layer.to(memory_format=form) for layer in layers]

@@ -75,7 +75,8 @@ fn u4_with_adaptive_negatives() {
 #[ignore = "long: run by .ci/run"]
 fn other_goodness_and_loss() {
     check(&["--goodness=activities", "--threshold=0.5", "--shards=2"]);
-    check(&["--loss=symba", "--symba-alpha=6", "--products=i8"]);
+    check(&["--loss=symba", "--goodness-scale=6", "--products=i8"]);
+    check(&["--negative-data=hybrids", "--shards=2", "--limit=600"]);
 }
 
 /// A run of 36 steps in chapters of 4: long enough for tables of three layers ago.

@@ -7,16 +7,17 @@ use serde_json::Value;
 use super::adapters::{join, last, run};
 use crate::commands::tasks::{write_houses, write_listed_photos};
 
-fn assert_three_nodes_with_a_kill_equal_one(folder: &Path, flags: &str) {
+/// `scores` names the event that has the run's scores.
+pub(crate) fn assert_three_nodes_with_a_kill_equal_one(folder: &Path, flags: &str, scores: &str) {
     let flags = format!("--json --store=none {flags}");
     let alone = run(folder, "alone", &format!("train {flags} --out=model"));
-    let score = last(&alone, "metrics");
+    let score = last(&alone, scores);
     let [mut second, mut doomed] =
         ["second", "doomed"].map(|machine| join(folder, machine, "--json --wait --store=none"));
     let mut first = join(folder, "first", &flags);
     doomed.wait("training");
     doomed.signal("-KILL");
-    let is_last = |event: &Value| event["event"] == "metrics" && event["epoch"] == score["epoch"];
+    let is_last = |event: &Value| event["event"] == scores && event["epoch"] == score["epoch"];
     assert_eq!(first.wait_for("the last score", is_last), score);
     for node in [&mut first, &mut second] {
         assert_eq!(node.wait("done")["model"], last(&alone, "done")["model"]);
@@ -30,7 +31,7 @@ fn assert_three_nodes_with_a_kill_equal_one(folder: &Path, flags: &str) {
 fn three_nodes_with_a_kill_learn_the_number_of_one() {
     let folder = write_houses(6000);
     let flags = "--data=houses.csv --target=price --ignore=extras --epochs=100 --branches=4";
-    assert_three_nodes_with_a_kill_equal_one(folder.path(), flags);
+    assert_three_nodes_with_a_kill_equal_one(folder.path(), flags, "metrics");
 }
 
 #[test]
@@ -38,5 +39,5 @@ fn three_nodes_with_a_kill_learn_the_number_of_one() {
 fn three_nodes_with_a_kill_tune_the_labels_of_one() {
     let folder = write_listed_photos();
     let flags = "--data=photos --task=multilabel --target=tags --features=tiny --tune --image-size=32 --epochs=80";
-    assert_three_nodes_with_a_kill_equal_one(folder.path(), flags);
+    assert_three_nodes_with_a_kill_equal_one(folder.path(), flags, "metrics");
 }

@@ -115,6 +115,17 @@ mod tests {
         );
     }
 
+    /// The parser checks this only with debug assertions, which dependencies are built without.
+    #[test]
+    fn no_two_flags_of_a_command_have_one_id() {
+        for (call, command) in commands(&Cli::command(), "") {
+            let mut ids = std::collections::BTreeSet::new();
+            for flag in command.get_arguments() {
+                assert!(ids.insert(flag.get_id().as_str()), "{call}: {}", flag.get_id());
+            }
+        }
+    }
+
     #[test]
     fn the_overview_names_each_command_once() {
         let program = Cli::command();

@@ -47,6 +47,14 @@ pub struct PredictArgs {
     /// With --why, also name the most similar training photos of this set
     #[arg(long, value_name = "SET", requires = "why")]
     pub(crate) data: Option<String>,
+    /// Write a layer's outputs as a NumPy array (.npy), with a row for each image or row, in the order of the answers
+    ///
+    /// A sample without an answer gets a row of NaN. A convolution gives the mean of each channel.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["text", "why", "sort", "share_photos", "share_texts"])]
+    pub(crate) embeddings: Option<PathBuf>,
+    /// The layer of --embeddings, from 0 [default: the last]
+    #[arg(long, value_name = "N", requires = "embeddings")]
+    pub(crate) layer: Option<usize>,
     /// Show the K likeliest classes; with --out, also mark unfamiliar photos [default: 1]
     #[arg(long, value_name = "K", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub(crate) top: Option<u16>,
@@ -101,6 +109,9 @@ pub struct InspectArgs {
     /// Also show which machines trained each layer, from the file that `export --trained-by` wrote
     #[arg(long, value_name = "FILE")]
     pub(crate) trained_by: Option<PathBuf>,
+    /// Also draw the first layer's weights as a picture (.png), with a tile for each unit or filter
+    #[arg(long, value_name = "FILE")]
+    pub(crate) weights: Option<PathBuf>,
     /// Print one JSON object
     #[arg(long)]
     pub(crate) json: bool,

@@ -44,7 +44,7 @@ pub(crate) struct TimeArgs {
     ///
     /// It chooses the network, the resolution, the tuning and the epochs, and prints them as flags. Photos leave this
     /// machine only with --tune or --share-photos.
-    #[arg(long = "time", value_name = "DURATION", value_parser = parse_time)]
+    #[arg(id = "time", long = "time", value_name = "DURATION", value_parser = parse_time)]
     pub(crate) limit: Option<Duration>,
 }
 

@@ -271,7 +271,14 @@ impl OpenTabs {
 /// The header of losses and accuracies as CSV. Each row is one point, so all runs have the same columns.
 pub(super) const CSV_HEAD: &str = "seconds,curve,at,value\n";
 
-/// The rows of an event in the log: the loss of a shard in a chapter, or the scores after an epoch.
+/// The fields of a layer in the event `goodness`, and the names of their curves.
+const GOODNESS_CURVES: [(&str, &str); 3] = [
+    ("positive", "positive goodness"),
+    ("negative", "negative goodness"),
+    ("dead_share", "dead share"),
+];
+
+/// The rows of an event in the log: the loss of a shard in a chapter, or the scores and the goodness after an epoch.
 pub(super) fn csv_rows(line: &str) -> String {
     let Ok(event) = serde_json::from_str::<Value>(line) else { return String::new() };
     let seconds = event["at"].as_u64().unwrap_or(0) as f64 / 1e3;
@@ -289,6 +296,21 @@ pub(super) fn csv_rows(line: &str) -> String {
         .filter(|(name, _)| event[name].is_number())
         .map(|(name, curve)| row(curve, &event["epoch"], &event[name]))
         .collect(),
+        Some("goodness") => {
+            let mut rows = String::new();
+            for (at, layer) in event["layers"].as_array().into_iter().flatten().enumerate() {
+                for (name, curve) in GOODNESS_CURVES {
+                    if layer[name].is_number() {
+                        rows +=
+                            &row(&format!("{curve} of layer {at}"), &event["epoch"], &layer[name]);
+                    }
+                }
+            }
+            if event["threshold"].is_number() {
+                rows += &row("threshold", &event["epoch"], &event["threshold"]);
+            }
+            rows
+        }
         Some("metrics") => {
             let figures = event["metrics"].as_object().into_iter().flatten();
             figures.map(|(name, value)| row(name, &event["epoch"], value)).collect()
@@ -318,6 +340,9 @@ mod tests {
         assert_eq!(csv_rows(loss), "1.5,loss of shard 2,7,0.25\n");
         let score = r#"{"at":2000,"event":"eval","epoch":3,"samples":10,"softmax_accuracy":0.9,"goodness_accuracy":0.8}"#;
         assert_eq!(csv_rows(score), "2,accuracy,3,0.9\n2,accuracy by goodness,3,0.8\n");
+        let goodness = r#"{"at":0,"event":"goodness","epoch":1,"threshold":1.0,"layers":[{"positive":2.5,"negative":null,"dead_share":0.25}]}"#;
+        let rows = "0,positive goodness of layer 0,1,2.5\n0,dead share of layer 0,1,0.25\n0,threshold,1,1.0\n";
+        assert_eq!(csv_rows(goodness), rows);
         assert_eq!(csv_rows(r#"{"at":1,"event":"note","message":"eval"}"#) + &csv_rows("?"), "");
     }
 }

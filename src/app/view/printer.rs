@@ -327,8 +327,10 @@ impl Epochs {
         }
 
         Some(match (self.printed_at.replace(now), event) {
-            (None, Event::Eval { goodness_accuracy, .. }) => {
-                format!("{}\n{line}", epoch_legend(goodness_accuracy.is_some()))
+            (None, Event::Eval { goodness_accuracy, last_layer_accuracy, .. }) => {
+                let legend =
+                    epoch_legend(goodness_accuracy.is_some(), last_layer_accuracy.is_some());
+                format!("{legend}\n{line}")
             }
             _ => line,
         })
@@ -341,13 +343,15 @@ impl Epochs {
     }
 }
 
-fn epoch_legend(has_goodness: bool) -> String {
+fn epoch_legend(has_goodness: bool, has_last_layer: bool) -> String {
     let second = if has_goodness {
-        r#""goodness" that of trying each label in turn"#
+        r#", "goodness" that of trying each label in turn"#
+    } else if has_last_layer {
+        r#", "last layer" that of its last layer alone"#
     } else {
-        r#""last layer" that of its last layer alone"#
+        ""
     };
-    format!(r#"after each pass over the data, "softmax" is the model's accuracy, {second}"#)
+    format!(r#"after each pass over the data, "softmax" is the model's accuracy{second}"#)
 }
 
 #[cfg(test)]

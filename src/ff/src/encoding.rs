@@ -45,7 +45,7 @@ pub enum DecodeError {
 
 /// The rows of states and the number of logits that a shard outputs for a mini-batch.
 fn counts(spec: &NetworkSpec, shard: Shard) -> (usize, usize) {
-    let passes = if spec.outputs_states(shard) { spec.objective.passes() } else { 0 };
+    let passes = if spec.outputs_states(shard) { spec.passes() } else { 0 };
     (passes * spec.batch_size, spec.batch_size * spec.output_logits())
 }
 

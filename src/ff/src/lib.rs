@@ -96,7 +96,7 @@ pub use network::{
 #[doc(hidden)]
 pub use network::{Fit, HeldOut, Member};
 #[doc(hidden)]
-pub use network::{LayerActivity, answer_and_observe};
+pub use network::{LayerActivity, answer_and_observe, embed};
 #[doc(hidden)]
 pub use numerics::bytes::{NumberFormat, byte_dot, floats_from_bytes, signed_bytes};
 #[doc(hidden)]
@@ -122,4 +122,4 @@ pub use target::Validation;
 pub use target::{
     Estimate, LabelMetrics, LabelSet, Metric, MetricValues, Metrics, NumberScale, Target,
 };
-pub use variants::{Contrast, Goodness, GoodnessLoss};
+pub use variants::{Contrast, Goodness, GoodnessLoss, NegativeData};

@@ -53,8 +53,8 @@ pub enum SpecError {
     Map,
     /// Convolutions with the goodness objective.
     #[error(
-        "convolutions learn next to nothing from goodness (published: 29 to 42 % on CIFAR-10, where a local \
-         cross-entropy has 89); choose the objective softmax"
+        "convolutions learn next to nothing from a label in their input; choose the objective softmax, and add \
+         --goodness-head to let them learn from goodness"
     )]
     MapOfGoodness,
     /// A normalisation that does not suit the layers or the objective.

@@ -1,4 +1,4 @@
-//! The variants of Forward-Forward: what a layer's goodness is, and the loss that tells positive from negative samples.
+//! The variants of Forward-Forward: what a layer's goodness is, what negative samples are, and the loss that tells them apart.
 //!
 //! Rule: a variant is a named value with its formulas here, and nowhere else. A closure could not be part of a spec.
 
@@ -32,6 +32,15 @@ impl Goodness {
         }
     }
 
+    /// The goodness of one output.
+    #[inline(always)]
+    pub(crate) fn of_unit(self, output: f32) -> f32 {
+        match self {
+            Self::Squares => output * output,
+            Self::Activities => output,
+        }
+    }
+
     /// The factor that gives `width` outputs a goodness of 1 for each. The next layer then cannot just read theirs off.
     #[inline(always)]
     pub(crate) fn scale(self, goodness: f32, width: usize) -> f32 {
@@ -50,6 +59,14 @@ impl Goodness {
                     *output = if *output > 0.0 { 0.5 } else { 0.0 };
                 }
             }
+        }
+    }
+
+    /// Adds the nodes for the goodness of each output.
+    pub(crate) fn write_units(self, graph: &mut impl OnnxGraph, outputs: &OnnxValue) -> OnnxValue {
+        match self {
+            Self::Squares => graph.op("Mul", &[outputs, outputs]),
+            Self::Activities => outputs.clone(),
         }
     }
 
@@ -74,13 +91,11 @@ impl Goodness {
     /// Adds the nodes that scale the last axis of `outputs` to a goodness of 1 for each unit.
     #[doc(hidden)]
     pub fn write_scaled(self, graph: &mut impl OnnxGraph, outputs: &OnnxValue) -> OnnxValue {
+        let units = self.write_units(graph, outputs);
+        let mean = write_mean(graph, &units);
         let length = match self {
-            Self::Squares => {
-                let squares = graph.op("Mul", &[outputs, outputs]);
-                let mean = write_mean(graph, &squares);
-                graph.op("Sqrt", &[&mean])
-            }
-            Self::Activities => write_mean(graph, outputs),
+            Self::Squares => graph.op("Sqrt", &[&mean]),
+            Self::Activities => mean,
         };
         graph.op("Div", &[outputs, &length])
     }
@@ -104,7 +119,19 @@ pub enum GoodnessLoss {
     Symba,
 }
 
-/// The settings of the goodness objective.
+/// What the negative samples of the goodness objective are.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum NegativeData {
+    /// The same samples with a wrong label in their input (Hinton 2022, section 3.3).
+    #[default]
+    WrongLabels,
+    /// Two images under a random mask. The layers see no label, and only the heads do (Hinton 2022, section 3.2).
+    Hybrids,
+}
+
+/// How layers learn from their goodness.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
@@ -115,8 +142,14 @@ pub struct Contrast {
     pub loss: GoodnessLoss,
     /// The threshold of Hinton's loss, for each unit of a shard.
     pub threshold: f32,
-    /// What SymBa's loss multiplies the difference in goodness for each unit by.
-    pub alpha: f32,
+    /// The factor that makes a logit of a unit's mean goodness: SymBa's alpha, or that of the goodness head.
+    pub scale: f32,
+    /// The negative samples.
+    pub negative_data: NegativeData,
+    /// Height and width of the images that hybrids are made of, which dense layers do not know; 0 without hybrids.
+    pub image_size: [usize; 2],
+    /// With the softmax objective: whether a class's logit is the goodness of its own channels.
+    pub goodness_head: bool,
 }
 
 /// Numbers are compared by their bits, so that layers equal themselves until a check has refused a NaN.
@@ -125,7 +158,10 @@ impl PartialEq for Contrast {
         self.goodness == other.goodness
             && self.loss == other.loss
             && self.threshold.to_bits() == other.threshold.to_bits()
-            && self.alpha.to_bits() == other.alpha.to_bits()
+            && self.scale.to_bits() == other.scale.to_bits()
+            && self.negative_data == other.negative_data
+            && self.image_size == other.image_size
+            && self.goodness_head == other.goodness_head
     }
 }
 
@@ -133,18 +169,32 @@ impl Eq for Contrast {}
 
 impl Default for Contrast {
     fn default() -> Self {
-        Self { goodness: Goodness::Squares, loss: GoodnessLoss::Hinton, threshold: 1.0, alpha: 4.0 }
+        Self {
+            goodness: Goodness::Squares,
+            loss: GoodnessLoss::Hinton,
+            threshold: 1.0,
+            scale: 4.0,
+            negative_data: NegativeData::WrongLabels,
+            image_size: [0; 2],
+            goodness_head: false,
+        }
     }
 }
 
 impl Contrast {
-    /// The largest threshold and alpha.
+    /// The largest threshold and scale.
     const MAX: f32 = 1000.0;
 
     /// The threshold, if the loss has one.
     #[must_use]
     pub fn used_threshold(self) -> Option<f32> {
-        (self.loss == GoodnessLoss::Hinton).then_some(self.threshold)
+        (self.loss == GoodnessLoss::Hinton && !self.goodness_head).then_some(self.threshold)
+    }
+
+    /// Whether the negative samples are made from images alone, so that the layers see no label.
+    #[must_use]
+    pub fn is_unsupervised(self) -> bool {
+        self.negative_data != NegativeData::WrongLabels
     }
 
     /// How far a positive sample and its negative one lie on the wrong side.
@@ -157,7 +207,7 @@ impl Contrast {
                 let threshold = self.threshold * width as f32;
                 [threshold - positive, negative - threshold]
             }
-            GoodnessLoss::Symba => [self.alpha * (negative - positive) / width as f32; 2],
+            GoodnessLoss::Symba => [self.scale * (negative - positive) / width as f32; 2],
         }
     }
 
@@ -180,20 +230,29 @@ impl Contrast {
 
     /// Refuses numbers out of range, and a setting without effect that differs from its default.
     pub(crate) fn check(self, objective: Objective) -> Result<(), SpecError> {
-        const RANGE: &str = "choose a number above 0, up to 1000";
         let usual = Self::default();
         let differs = [
             self.goodness != usual.goodness,
             self.loss != usual.loss,
             self.threshold != usual.threshold,
-            self.alpha != usual.alpha,
+            self.scale != usual.scale,
+            self.negative_data != usual.negative_data,
         ];
         self.check_effect(objective, differs)?;
+        self.check_ranges()
+    }
 
+    /// Checks the threshold and the scale.
+    ///
+    /// # Errors
+    /// If one of them is out of range.
+    #[doc(hidden)]
+    pub fn check_ranges(self) -> Result<(), SpecError> {
+        const RANGE: &str = "choose a number above 0, up to 1000";
         let is_in_range = |number: f32| number > 0.0 && number <= Self::MAX;
         SpecError::check_all(&[
             ("threshold", RANGE, !is_in_range(self.threshold)),
-            ("symba_alpha", RANGE, !is_in_range(self.alpha)),
+            ("goodness_scale", RANGE, !is_in_range(self.scale)),
         ])
     }
 
@@ -202,20 +261,25 @@ impl Contrast {
     /// # Errors
     /// If one of them has no effect.
     #[doc(hidden)]
-    pub fn check_effect(self, objective: Objective, given: [bool; 4]) -> Result<(), SpecError> {
+    pub fn check_effect(self, objective: Objective, given: [bool; 5]) -> Result<(), SpecError> {
         const UNUSED: &str =
             "it is for the goodness objective; leave it out, or give --objective goodness";
-        let [has_goodness, has_loss, has_threshold, has_alpha] = given;
+        let [has_goodness, has_loss, has_threshold, has_scale, has_negative_data] = given;
         let is_unused = objective != Objective::Goodness;
         let is_hinton = self.loss == GoodnessLoss::Hinton;
         let is_symba = self.loss == GoodnessLoss::Symba;
         SpecError::check_all(&[
-            ("goodness", UNUSED, is_unused && has_goodness),
+            ("goodness_head", "it needs --objective softmax", self.goodness_head && !is_unused),
+            ("goodness", UNUSED, is_unused && has_goodness && !self.goodness_head),
             ("loss", UNUSED, is_unused && has_loss),
             ("threshold", UNUSED, is_unused && has_threshold),
-            ("symba_alpha", UNUSED, is_unused && has_alpha),
+            ("negative_data", UNUSED, is_unused && has_negative_data),
             ("threshold", "only --loss hinton has one", has_threshold && !is_hinton),
-            ("symba_alpha", "it needs --loss symba", has_alpha && !is_symba),
+            (
+                "goodness_scale",
+                "it needs --loss symba or --goodness-head",
+                has_scale && !is_symba && !self.goodness_head,
+            ),
         ])
     }
 }

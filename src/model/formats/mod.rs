@@ -8,13 +8,13 @@ mod web_page;
 
 use std::path::Path;
 
-pub(crate) use self::transformers::check_transformers_folder;
 pub(super) use self::{
     onnx::{OnnxModel, to_onnx},
     tensor_files::{from_safetensors, write_npz, write_safetensors},
     transformers::{write_published, write_transformers},
     web_page::write_web_page,
 };
+pub(crate) use self::{tensor_files::npy_header, transformers::check_transformers_folder};
 use crate::{
     data::BackboneId,
     spec::{Spec, Task, weights},

@@ -106,7 +106,7 @@ pub(crate) fn write_npz(
 }
 
 /// The header of an array.
-fn npy_header(kind: &str, shape: &[usize]) -> Vec<u8> {
+pub(crate) fn npy_header(kind: &str, shape: &[usize]) -> Vec<u8> {
     let extents: String = shape.iter().map(|extent| format!("{extent},")).collect();
     let text = format!("{{'descr': '{kind}', 'fortran_order': False, 'shape': ({extents}), }}");
     let begin = NPY_START.len() + size_of::<u16>();

@@ -191,7 +191,11 @@ impl<M: Deref<Target = Model> + Sync> ImageClassifier<M> {
     }
 
     pub(super) fn predict(&self, images: Vec<DecodedImage>, pool: &Pool) -> Vec<Prediction> {
-        let Answered { samples, probabilities, .. } = self.answer(images, pool);
+        self.predictions(&self.answer(images, pool), pool)
+    }
+
+    pub(super) fn predictions(&self, answered: &Answered, pool: &Pool) -> Vec<Prediction> {
+        let Answered { samples, probabilities, .. } = answered;
         let rows = Vec::from_iter(samples.rows().zip(probabilities.rows()));
         // The detector of a tuned model runs a network.
         pool.map(&rows, |(sample, row)| self.prediction(sample, row.to_vec()))

@@ -19,6 +19,8 @@ use crate::{
 pub(crate) struct RowAnswers {
     pub(crate) probabilities: Array2<f32>,
     pub(crate) notes: Vec<Option<String>>,
+    /// Empty unless they were asked for.
+    pub(crate) embeddings: Vec<Vec<f32>>,
 }
 
 impl Model {
@@ -86,16 +88,16 @@ impl Model {
         mut notes: Vec<Option<String>>,
         pool: &Pool,
     ) -> Result<RowAnswers, FeaturesError> {
-        let Some(id) = self.spec.form.text_encoder() else {
-            return Ok(RowAnswers { probabilities: self.probabilities_in(env, rows, pool), notes });
-        };
-        let encoder = TextEncoder::cached(env, id)?;
-        let inputs = self.text_inputs(&encoder, rows, texts, &mut notes, pool)?;
-        let inputs = Vec::from_iter(inputs.iter().map(Vec::as_slice));
-        Ok(RowAnswers {
-            probabilities: self.text_probabilities(env, &encoder, &inputs, Fidelity::Precise, pool),
-            notes,
-        })
+        let mut with_features = None;
+        if let Some(id) = self.spec.form.text_encoder() {
+            let encoder = TextEncoder::cached(env, id)?;
+            let inputs = self.text_inputs(&encoder, rows, texts, &mut notes, pool)?;
+            let inputs = Vec::from_iter(inputs.iter().map(Vec::as_slice));
+            with_features = Some(self.text_samples(&encoder, &inputs, Fidelity::Precise, pool));
+        }
+        let probabilities =
+            self.probabilities_in(env, with_features.as_ref().unwrap_or(rows), pool);
+        Ok(RowAnswers { probabilities, notes, embeddings: Vec::new() })
     }
 
     /// Each row as helpers get it: a record that holds one for its other columns, and one for each text. Adds to the `notes`.
@@ -137,15 +139,14 @@ impl Model {
         Ok(inputs.collect())
     }
 
-    /// The probabilities for one or more rows of [`Model::text_inputs`]. They may come from a peer, so a missing part counts as empty.
-    pub(super) fn text_probabilities(
+    /// The samples for one or more rows of [`Model::text_inputs`]. They may come from a peer, so a missing part counts as empty.
+    pub(super) fn text_samples(
         &self,
-        env: &Env,
         encoder: &TextEncoder,
         inputs: &[&[u8]],
         fidelity: Fidelity,
         pool: &Pool,
-    ) -> Array2<f32> {
+    ) -> Images {
         let table = &self.spec.form.table;
         let columns = Column::text_names(table).len();
         let mut rows = Vec::new();
@@ -163,7 +164,7 @@ impl Model {
         for (row, features) in rows.iter().zip(features.chunks(features.len() / rows.len())) {
             Column::push_with_features(table, row, features, &mut samples);
         }
-        self.probabilities_in(env, &Images::new(table.len(), samples), pool)
+        Images::new(table.len(), samples)
     }
 }
 

@@ -6,4 +6,5 @@ pub(crate) mod confusion;
 pub(crate) mod mistakes;
 pub(crate) mod plot;
 pub(crate) mod quality;
+pub(crate) mod weights;
 pub(crate) mod worst_images;

@@ -192,6 +192,23 @@ impl Model {
         all
     }
 
+    /// The outputs of a layer of the main network, a row for each sample.
+    pub(super) fn embeddings(
+        &self,
+        samples: &Images,
+        layer: usize,
+        fidelity: Fidelity,
+        workers: &dyn Workers,
+    ) -> Vec<Vec<f32>> {
+        let mut layers = InferenceLayers::new(&self.spec, &self.network, fidelity);
+        let mut rows = Vec::new();
+        for block in blocks(&self.spec.network, samples.count()) {
+            let Ok(found) = crate::ff::embed(&mut layers, &gather(samples, &block), layer, workers);
+            rows.extend(found.rows().into_iter().map(|row| row.to_vec()));
+        }
+        rows
+    }
+
     /// Writes the model in the form that the file's ending names (`.onnx`, `.npz`, `.html`, otherwise safetensors),
     /// completely or not at all.
     ///

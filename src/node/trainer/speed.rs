@@ -198,7 +198,7 @@ fn synthetic_step(spec: &NetworkSpec, shard: Shard) -> Step {
         });
     }
 
-    let states = numbers(spec.objective.passes() * batch, spec.input_width(shard));
+    let states = numbers(spec.passes() * batch, spec.input_width(shard));
     let logits = Array2::zeros((batch, spec.output_logits()));
     let input = Activations { states, logits };
     Box::new(move |state, buffers, workers| {

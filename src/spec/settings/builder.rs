@@ -7,7 +7,7 @@ use super::{
     table::settings_table,
 };
 use crate::{
-    data::Column,
+    data::{Column, Data, Shape},
     ff::{self, NetworkSpec},
     spec::{self, Placement, Spec},
 };
@@ -154,7 +154,10 @@ macro_rules! builder {
                     goodness: (contrast.goodness != usual.goodness).then_some(contrast.goodness),
                     loss: (contrast.loss != usual.loss).then_some(contrast.loss),
                     threshold: (contrast.threshold != usual.threshold).then_some(contrast.threshold),
-                    symba_alpha: (contrast.alpha != usual.alpha).then_some(contrast.alpha),
+                    goodness_scale: (contrast.scale != usual.scale).then_some(contrast.scale),
+                    negative_data: contrast.is_unsupervised().then_some(contrast.negative_data),
+                    goodness_head: contrast.goodness_head.then_some(true),
+                    limit: spec.named_settings().limit,
                     categorical: None,
                     missing: None,
                     label_separator: None,
@@ -233,6 +236,17 @@ impl SpecBuilder {
 
     pub(crate) fn is_federated(&self) -> bool {
         self.placement.unwrap_or(DEFAULT.placement) == Placement::Federated
+    }
+
+    /// The shape of the data, with as many training samples as `--limit` leaves.
+    pub(crate) fn limited_shape(&self, data: &Data) -> Shape {
+        let mut shape = data.shape();
+        shape.train = shape.train.min(self.limit.unwrap_or(u32::MAX));
+        shape
+    }
+
+    pub(crate) fn has_goodness_head(&self) -> bool {
+        self.goodness_head == Some(true)
     }
 
     /// The given settings as flags for another process, in alphabetical order.

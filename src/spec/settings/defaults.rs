@@ -34,13 +34,14 @@ impl SpecBuilder {
         samples: u32,
     ) -> Spec {
         let has_byte_labels = self.classes.unwrap_or(classes) <= BYTE_CLASSES;
-        let objective = self.objective.unwrap_or(if has_byte_labels {
+        let objective = self.objective.unwrap_or(if has_byte_labels && !self.has_goodness_head() {
             DEFAULT.objective
         } else {
             Objective::Softmax
         });
         let optimizer = self.optimizer.unwrap_or(DEFAULT.optimizer);
         let layers = self.layers.clone().unwrap_or_else(|| layers(input));
+        let layers = layers.with_contrast(self.contrast());
         let mut network = NetworkSpec::default_for(objective, optimizer, layers, classes);
         self.write_to(&mut network);
         network.objective = objective;
@@ -102,22 +103,25 @@ impl SpecBuilder {
         }
     }
 
-    fn contrast(&self) -> Contrast {
+    pub(in crate::spec) fn contrast(&self) -> Contrast {
         let mut contrast = Contrast::default();
         contrast.goodness = self.goodness.unwrap_or(contrast.goodness);
         contrast.loss = self.loss.unwrap_or(contrast.loss);
         contrast.threshold = self.threshold.unwrap_or(contrast.threshold);
-        contrast.alpha = self.symba_alpha.unwrap_or(contrast.alpha);
+        contrast.scale = self.goodness_scale.unwrap_or(contrast.scale);
+        contrast.negative_data = self.negative_data.unwrap_or(contrast.negative_data);
+        contrast.goodness_head = self.has_goodness_head();
         contrast
     }
 
     /// Which settings of the goodness objective's variants are given, in the order of [`Contrast`]'s fields.
-    pub(crate) fn given_variant(&self) -> [bool; 4] {
+    pub(crate) fn given_variant(&self) -> [bool; 5] {
         [
             self.goodness.is_some(),
             self.loss.is_some(),
             self.threshold.is_some(),
-            self.symba_alpha.is_some(),
+            self.goodness_scale.is_some(),
+            self.negative_data.is_some(),
         ]
     }
 

@@ -112,7 +112,7 @@ const TEXT_RATE: f32 = 0.001;
 
 /// A table with free text has far more inputs than others, and needs dropout.
 pub(super) fn with_texts(given: &SpecBuilder, data: &Data) -> SpecBuilder {
-    let shape = &data.shape();
+    let shape = &given.limited_shape(data);
     let usual = SpecBuilder {
         text: Some(Column::text_names(data.table())),
         features: data.conventions().text_encoder().map(Features::of),
@@ -171,6 +171,7 @@ pub(super) fn paper(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
     let steps = epoch.saturating_mul(given.epochs.unwrap_or(PAPER_EPOCHS));
     let shortest = PAPER_CHAPTER_STEPS.min(steps / PAPER_MIN_CHAPTERS);
     let is_adaptive = given.objective != Some(Objective::Softmax)
+        && !given.contrast().is_unsupervised()
         && given.branches.is_none_or(|branches| branches == 1)
         && !given.is_federated();
     let lags =
@@ -193,7 +194,7 @@ pub(super) fn paper(given: &SpecBuilder, shape: &Shape) -> SpecBuilder {
 
 /// One small layer and one branch: the features need little, and the run takes seconds.
 pub(super) fn for_features(given: &SpecBuilder, data: &Data, backbone: &BackboneId) -> SpecBuilder {
-    let shape = &data.shape();
+    let shape = &given.limited_shape(data);
     let batch_size = given.batch_size_or(FEATURE_BATCH, shape.train);
     let units = given.shards.and_then(|shards| FEATURE_UNITS.checked_next_multiple_of(shards));
     let common = SpecBuilder {

@@ -47,11 +47,12 @@ pub(crate) fn settings(spec: &Spec, data_classes: Option<usize>) -> Vec<Setting>
 
 /// The flags that a user must type to get this spec, including `--data` for generated data.
 pub(crate) fn typed_settings(spec: &Spec, data_classes: Option<usize>) -> Vec<Setting> {
-    // Tables, and image files without given layers, would choose a recipe of their own.
+    // Tables, a goodness head, and image files without given layers, would choose a recipe of their own.
     let layers = &spec.network.layers;
     let may_be_photos = !["digits", "mnist"].contains(&kind_of(&spec.data));
     let implies_recipe = !spec.form.table.is_empty()
         || spec.form.backbone().is_some()
+        || layers.contrast().goodness_head
         || (may_be_photos && *layers == defaults::layers(layers.map(0).values()));
     let flag = "recipe".to_owned();
     let value = name_of(&Preset::Digits);

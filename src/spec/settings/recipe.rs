@@ -108,7 +108,7 @@ fn has_rare_classes(labels: &[Label]) -> bool {
 impl Preset {
     /// The recipe's settings, adapted to the given ones.
     fn settings(self, given: &SpecBuilder, data: &Data) -> SpecBuilder {
-        let shape = &data.shape();
+        let shape = &given.limited_shape(data);
         match self {
             // Machines with private images have to agree on a spec without comparing them.
             Self::Images if given.is_federated() => images(given, shape, Cues::default(), FULL),
@@ -166,7 +166,7 @@ fn images(given: &SpecBuilder, shape: &Shape, cues: Cues, effort: Effort) -> Spe
         schedule: Some(LrSchedule::Linear),
         label_smoothing: Some(0.1),
         norm: Some(Norm::Batch),
-        head: (given.norm != Some(Norm::Rms)).then_some(Head::Mlp),
+        head: (given.norm != Some(Norm::Rms) && !given.has_goodness_head()).then_some(Head::Mlp),
         flip: Some(flips),
         alternate_flip: flips.then_some(true),
         shift: Some(shift),
@@ -222,6 +222,7 @@ impl SpecBuilder {
             .is_none_or(|layers| layers.is_convolutional() && self.objective.is_none());
         if !allows_recipe
             || self.objective == Some(Objective::Goodness)
+            || self.contrast().is_unsupervised()
             || !self.wants_convolutions(data)
         {
             return Self::default();
@@ -260,8 +261,11 @@ impl SpecBuilder {
         settings.or(then).build_without_recipe(data)
     }
 
-    /// Whether the data are images that dense layers learn badly.
+    /// Whether a setting needs convolutions, or the data are images that dense layers learn badly.
     pub(crate) fn wants_convolutions(&self, data: &Data) -> bool {
+        if self.has_goodness_head() {
+            return true;
+        }
         let shape = data.shape();
         let height = shape.height;
         let columns = shape.columns();

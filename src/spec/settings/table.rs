@@ -51,6 +51,10 @@ macro_rules! settings_table {
                 decimal(NAME): spec::DecimalMark, rule: "that of the other columns; beside a currency, three digits are usually thousands";
             }
             "Unusual data" {
+                /// Train on only N of the training samples, of each class its share.
+                /// The test split stays whole. All files are still read, and trials draw on the whole training split.
+                limit(N): u32, rule: "all";
+
                 /// Train on all classes equally often, however many samples they have.
                 /// The model then finds more of a rare class, and raises more false alarms.
                 balance(BOOL): bool, rule: "false";
@@ -96,7 +100,7 @@ macro_rules! settings_table {
             }
             "Variants of Forward-Forward" {
                 /// A layer's goodness: the sum of its squared outputs, or of its outputs.
-                /// Needs the goodness objective. The outputs are normalised by the same measure.
+                /// Needs the goodness objective, whose outputs are normalised by the same measure, or `--goodness-head`.
                 goodness(NAME): ff::Goodness, rule: "squares", inherited: true;
 
                 /// Push the goodness across a threshold (`hinton`), or positive above negative goodness (`symba`).
@@ -107,9 +111,18 @@ macro_rules! settings_table {
                 /// Needs `--loss hinton`. Above 0, up to 1,000.
                 threshold(X): f32, rule: "1", inherited: true;
 
-                /// Scale of SymBa's loss; a larger one is content with a smaller margin.
-                /// Needs `--loss symba`. Above 0, up to 1,000.
-                symba_alpha(X): f32, rule: "4", inherited: true;
+                /// Learn from samples with wrong labels, or without labels from hybrids of two images.
+                /// Needs the goodness objective. With `hybrids`, only the heads see a label.
+                negative_data(NAME): ff::NegativeData, rule: "wrong-labels", inherited: true,
+                    pixels: |kind| *kind != ff::NegativeData::WrongLabels;
+
+                /// Let convolutions learn from goodness: each class owns a group of channels, whose goodness is its logit.
+                /// The heads then have no weights. Needs the softmax objective.
+                goodness_head(BOOL): bool, rule: "false", inherited: true, pixels: |on| *on;
+
+                /// Factor from goodness to logits, which is SymBa's alpha; a larger one is content with a smaller margin.
+                /// Needs `--loss symba` or `--goodness-head`. Above 0, up to 1,000.
+                goodness_scale(X): f32, rule: "4", inherited: true;
             }
             "Fine-tuning" {
                 /// Fine-tune a pretrained network on the photos, with LoRA.
@@ -223,7 +236,7 @@ macro_rules! first_settings {
                     rule: "rms; batch with convolutions", inherited: true;
 
                 /// Classifier on top of each layer.
-                /// `mlp` has a hidden layer of 256 units, and `conv` two convolutions. Both need `--norm batch`.
+                /// `mlp` has a hidden layer of 256 units, and `conv` two convolutions. Both need `--norm batch`. `--goodness-head` has no weights.
                 head(NAME): ff::Head = ff::Head::Linear => network.head, inherited: true;
 
                 /// Predict with the heads (`softmax`), or by the goodness of each label.
@@ -231,7 +244,7 @@ macro_rules! first_settings {
                 classifier(NAME): spec::Classifier = spec::Classifier::Softmax => spec.classifier;
 
                 /// Source of wrong labels.
-                /// Needs the goodness objective. `adaptive` needs one branch and cannot be federated.
+                /// Needs the goodness objective. `adaptive` needs one branch and cannot be federated. `--negative-data hybrids` learns without labels.
                 negatives(NAME): ff::Negatives => network.negatives,
                     rule: "random; none with the softmax objective";
 

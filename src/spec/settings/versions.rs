@@ -144,7 +144,7 @@ impl SpecBuilder {
         OF_EVERY_RUN.split(' ').all(|flag| typed.contains_key(flag))
     }
 
-    /// Whether this is a command as `inspect` of version 0.6.0 or 0.7.0 showed it. Later ones name their version.
+    /// Whether this command spells out every setting of a run of version 0.6.0 or 0.7.0. Later ones name their version.
     fn repeats_earlier_run(&self) -> bool {
         let declares_columns = self.categorical.is_some()
             || self.missing.is_some()

@@ -83,9 +83,19 @@ pub(super) fn inherit(
         inherited.task = None;
         inherited.adjust_logits = None;
     }
-    if typed.loss.is_some_and(|loss| loss != initial.network.layers.contrast().loss) {
+    let contrast = initial.network.layers.contrast();
+    if typed.loss.is_some_and(|loss| loss != contrast.loss) {
         inherited.threshold = None;
-        inherited.symba_alpha = None;
+        inherited.goodness_scale = None;
+    }
+    if typed.negative_data.is_some_and(|kind| kind != contrast.negative_data) {
+        inherited.label_embedding = None;
+        inherited.label_strength = None;
+    }
+    if typed.goodness_head.is_some_and(|wanted| wanted != contrast.goodness_head) {
+        inherited.head = None;
+        inherited.goodness = None;
+        inherited.goodness_scale = None;
     }
     if initial.network.layers.is_convolutional()
         && data.sample_kind() != SampleKind::Photos

@@ -20,7 +20,7 @@ use crate::{
     },
     spec::{Features, Run, Spec, name_of},
     train::{
-        advice::{covered_columns, pixel_note},
+        advice::{covered_columns, pixel_note, sample_limit},
         config::{RunConfig, SpecArgsError},
         sim::QuickModel,
     },
@@ -198,6 +198,7 @@ fn report(
             .notes
             .into_iter()
             .chain(run.and_then(|run| covered_columns(&run.spec)))
+            .chain(run.and_then(|run| sample_limit(&run.spec)))
             .collect(),
     }
 }

@@ -208,6 +208,7 @@ impl RunConfig {
         plain.adjust_logits =
             self.settings.adjust_logits.or((!defaults.adjust_logits).then_some(false));
         plain.probe_fits = self.settings.probe_fits.or((!defaults.several_probe_fits).then_some(1));
+        plain.limit = self.settings.limit;
         plain.crop = self.settings.crop;
         plain.probe_init = self.settings.probe_init;
         plain.classes = self.settings.classes;

@@ -7,7 +7,7 @@
 use ffp2p_proto::{RunPlan, ShardId, sim::Costs};
 
 use crate::{
-    ff::{NetworkSpec, Objective, Shard, encoded_len},
+    ff::{NetworkSpec, Shard, encoded_len},
     spec::checkpoint,
     train::bench::{StepCost, gain},
 };
@@ -143,10 +143,7 @@ impl CostModel {
     /// The cost of scoring test samples: the neutral pass, and one for each label where labels enter the
     /// input; there the first layer's passes share one product.
     pub(super) fn scoring(&self, network: &NetworkSpec, samples: u32) -> Gflop {
-        let passes = match network.objective {
-            Objective::Goodness => 1 + network.classes,
-            Objective::Softmax => 1,
-        };
+        let passes = if network.embeds_labels() { 1 + network.classes } else { network.passes() };
         let macs = network.shards().into_iter().map(|shard| {
             let passes = if shard.layer == 0 { 1 } else { passes };
             network.product_macs(shard) as f64 * passes as f64
@@ -199,7 +196,7 @@ impl CostModel {
 
         let refreshing = |shard: Shard| {
             let forward = 2.0 * network.product_macs(shard) as f64 / 1e9;
-            let passes = if shard.layer == 0 { 1 } else { network.objective.passes() };
+            let passes = if shard.layer == 0 { 1 } else { network.passes() };
             forward * (passes * network.batch_size) as f64 + exchanging(shard)
         };
         let table = self.encoding * f64::from(train_samples) / 1e6;

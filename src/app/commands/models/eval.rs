@@ -185,8 +185,8 @@ fn report(
     let fraction = |correct: u32| f64::from(correct) / f64::from(found.samples.max(1));
     let softmax = fraction(found.softmax_correct);
     let other = fraction(other_correct(&model.spec, found));
-    let by_goodness = network.objective == Objective::Goodness;
-    let name = if by_goodness { "goodness" } else { "last layer" };
+    let goodness_accuracy = network.embeds_labels().then_some(other);
+    let last_layer_accuracy = (network.objective == Objective::Softmax).then_some(other);
     let hash = model.hash().to_string();
     if is_json {
         let by_class = |figure: fn(&Results, usize) -> Option<f64>| {
@@ -196,8 +196,8 @@ fn report(
             model: hash,
             samples: found.samples,
             softmax_accuracy: softmax,
-            goodness_accuracy: by_goodness.then_some(other),
-            last_layer_accuracy: (!by_goodness).then_some(other),
+            goodness_accuracy,
+            last_layer_accuracy,
             layer_accuracies: layer_accuracies(judged),
             classes: names.clone(),
             confusion: judged.matrix().unwrap_or_default(),
@@ -215,7 +215,13 @@ fn report(
             if model.spec.classifier == Classifier::Softmax { (own, "") } else { ("", own) };
         line(&format!("model {hash}"));
         line(&format!("{:10} {:.2} %{softmax_mark}", "softmax", softmax * 100.0));
-        line(&format!("{name:10} {:.2} %{other_mark}", other * 100.0));
+        for (name, accuracy) in
+            [("goodness", goodness_accuracy), ("last layer", last_layer_accuracy)]
+        {
+            if let Some(accuracy) = accuracy {
+                line(&format!("{name:10} {:.2} %{other_mark}", accuracy * 100.0));
+            }
+        }
         if judged.has_many_classes() {
             line(&format!("{:10} {:.2} %", "top 5", judged.top5_accuracy() * 100.0));
         }

@@ -1,20 +1,26 @@
 //! `ffp2p inspect`: describes a model file.
 
+use std::path::Path;
+
+use ffp2p_files::output_file;
 use ffp2p_proto::NodeId;
 
 use crate::{
     app::{
         cli::InspectArgs,
-        commands::shared::{checks::load_model, error::CommandError},
-        view::{layout, line},
+        commands::shared::{
+            checks::{check_writable, load_model},
+            error::CommandError,
+        },
+        view::{layout, line, remark},
     },
     backbone::{HubFile, initial_weights},
     data::{BackboneId, Column, counted, kind_of, listed_names, rounded},
     events::{report_parts::Trainer, reports::Report},
     ff::Target,
-    model::{Model, Trainers, trainers},
+    model::{Model, Trainers, report::weights::WeightTiles, trainers},
     spec::{Setting, Spec, has_listed_samples, name_of, typed_settings},
-    text::{megabytes, shown, thousands},
+    text::{megabytes, shown, shown_path, thousands},
 };
 
 const NAME_WIDTH: usize = 10;
@@ -27,6 +33,9 @@ pub(crate) fn run(args: InspectArgs) -> Result<(), CommandError> {
     let model = load_model(&args.model)?;
     let trained = args.trained_by.as_deref().map(|path| trainers(path, &model.spec));
     let trained = trained.transpose().map_err(|error| CommandError::Usage(error.to_string()))?;
+    if let Some(picture) = &args.weights {
+        draw_weights(&model, &args.model, picture)?;
+    }
     if args.json {
         line(&report(&model, trained.as_deref()).to_json());
     } else {
@@ -35,6 +44,33 @@ pub(crate) fn run(args: InspectArgs) -> Result<(), CommandError> {
             field(&format!("layer {at}"), &trainers_as_text(layer));
         }
     }
+    Ok(())
+}
+
+fn draw_weights(model: &Model, file: &Path, picture: &Path) -> Result<(), CommandError> {
+    let refusal =
+        |reason| CommandError::Usage(format!("--weights {}: {reason}", shown_path(picture)));
+    if !picture.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("png"))
+        || output_file::is_same(file, picture)
+    {
+        return Err(refusal("name a new .png file"));
+    }
+    let Some(tiles) = WeightTiles::new(model) else {
+        return Err(refusal(
+            "its first layer has learnt no weights on pixels; export the model as .npz to see its numbers",
+        ));
+    };
+    check_writable("--weights", picture)?;
+
+    tiles
+        .to_png()
+        .and_then(|png| output_file::replace(picture, &png))
+        .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(picture))))?;
+    let shown = counted(tiles.count(), "unit");
+    remark(&format!(
+        "{}: the weights of {shown} of the first layer; grey is zero",
+        shown_path(picture)
+    ));
     Ok(())
 }
 

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{answers::Answers, photo_table::PhotoTable, sorting::Sorting};
+use super::{answers::Answers, embeddings::Embeddings, photo_table::PhotoTable, sorting::Sorting};
 use crate::{
     app::cli::PredictArgs,
     env::Cancelled,
@@ -20,6 +20,7 @@ struct Outputs<'a> {
     inference: &'a Inference,
     answers: &'a mut Answers,
     sorting: Option<&'a mut Sorting>,
+    embeddings: Option<&'a mut Embeddings>,
     has_inverted: bool,
     table: Option<PhotoTable>,
 }
@@ -30,13 +31,20 @@ pub(super) fn answer(
     args: &PredictArgs,
     answers: &mut Answers,
     sorting: Option<&mut Sorting>,
+    embeddings: Option<&mut Embeddings>,
 ) -> Result<Option<PhotoTable>, Cancelled> {
     let table = args
         .out
         .as_ref()
         .map(|out| PhotoTable::new(out, answers.form().columns(), args.top.is_some()));
-    let mut outputs =
-        Outputs { inference: session.inference(), answers, sorting, has_inverted: false, table };
+    let mut outputs = Outputs {
+        inference: session.inference(),
+        answers,
+        sorting,
+        embeddings,
+        has_inverted: false,
+        table,
+    };
     session.answer_photos(&PhotoSources::list(&args.files), &mut outputs)?;
     Ok(outputs.table)
 }
@@ -46,7 +54,7 @@ impl PhotoSink for Outputs<'_> {
         &mut self,
         path: PathBuf,
         file: &[u8],
-        Answer { prediction, is_inverted }: Answer,
+        Answer { prediction, is_inverted, embedding }: Answer,
     ) {
         let name = shown_path(&path);
         if is_inverted && !mem::replace(&mut self.has_inverted, true) {
@@ -57,6 +65,9 @@ impl PhotoSink for Outputs<'_> {
             ));
         }
         self.answers.print_photo(&name, &prediction);
+        if let Some(embeddings) = &mut self.embeddings {
+            embeddings.add(Some(&embedding));
+        }
         if let Some(sorting) = &mut self.sorting {
             sorting.place(&path, file, &prediction);
         }
@@ -75,6 +86,9 @@ impl PhotoSink for Outputs<'_> {
         let name = shown_path(&path);
         let reason = error.to_string();
         self.answers.fail(&name, &reason);
+        if let Some(embeddings) = &mut self.embeddings {
+            embeddings.add(None);
+        }
         if let Some(table) = &mut self.table {
             table.add_error(&name, &reason);
         }

@@ -1,6 +1,7 @@
 //! `ffp2p predict`: answers images or table rows. An unreadable file or cell does not stop the rest.
 
 mod answers;
+mod embeddings;
 mod images;
 mod photo_table;
 mod progress;
@@ -26,6 +27,7 @@ use crate::{
     text::{shown_path, thousands},
 };
 use answers::Answers;
+use embeddings::Embeddings;
 use ffp2p_files::output_file;
 use progress::Progress;
 use sharing::Sharing;
@@ -39,6 +41,7 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     let is_table = !model.spec.form.table.is_empty();
     check_out(&model.spec, &args)?;
     check_task(&model.spec, &args)?;
+    let mut embeddings = Embeddings::begin(&model.spec, &args)?;
     if args.is_shared() {
         sharing::check(&model, &args)?;
     }
@@ -60,7 +63,8 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     }
 
     let env = Env::process();
-    let inference = Inference::new(env, Arc::clone(&model), args.fast)?;
+    let inference = Inference::new(env, Arc::clone(&model), args.fast)?
+        .with_embeddings(embeddings.as_ref().map(Embeddings::layer));
     let sharing = if args.is_shared() {
         Some(Sharing::start(&model, &args, progress.gauge())?)
     } else {
@@ -76,11 +80,11 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     progress.mention_pause();
 
     let outcome = env.check().and_then(|()| {
-        Ok(if is_table {
-            (rows::answer(&session, &args, &mut answers)?, None)
-        } else {
-            (None, images::answer(&session, &args, &mut answers, sorting.as_mut())?)
-        })
+        let embeddings = embeddings.as_mut();
+        if is_table {
+            return Ok((rows::answer(&session, &args, &mut answers, embeddings)?, None));
+        }
+        Ok((None, images::answer(&session, &args, &mut answers, sorting.as_mut(), embeddings)?))
     });
     let computed = session.computed();
     progress.counter().clear();
@@ -104,8 +108,15 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
             view::remark(&format!("the answers are in {}", shown_path(out)));
         }
     }
-    Err(CommandError::Usage(match answers.failed() {
-        0 if is_table || has_sorted || answers.has_photos() => return Ok(()),
+    if let Some(embeddings) = embeddings {
+        embeddings.finish(is_table && answers.failed() == 0)?;
+    }
+    check_all_read(answers.failed(), is_table || has_sorted || answers.has_photos())
+}
+
+fn check_all_read(failed: u64, has_input: bool) -> Result<(), CommandError> {
+    Err(CommandError::Usage(match failed {
+        0 if has_input => return Ok(()),
         0 => "there is no image in these folders".to_owned(),
         1 => "a file could not be read".to_owned(),
         more => format!("{} files could not be read", thousands(more)),
@@ -126,11 +137,14 @@ fn check_task(spec: &Spec, args: &PredictArgs) -> Result<(), CommandError> {
     )))
 }
 
-/// A single photo does not wait for a long journal to be read.
+/// A single photo does not wait for a long journal to be read, and a journal has no embeddings.
 fn open_journal(session: &mut Session<'_>, args: &PredictArgs) {
     let is_table = !session.inference().model().spec.form.table.is_empty();
     let is_one_photo = !is_table && matches!(&args.files[..], [path] if !is_container(path));
-    if !is_one_photo && let Err(error) = session.open_journal(args.audit) {
+    if !is_one_photo
+        && args.embeddings.is_none()
+        && let Err(error) = session.open_journal(args.audit)
+    {
         tracing::debug!(%error, "the answers are not kept");
     }
 }

@@ -7,7 +7,7 @@ use std::{
 
 use ffp2p_files::output_file;
 
-use super::answers::Answers;
+use super::{answers::Answers, embeddings::Embeddings};
 use crate::{
     app::{cli::PredictArgs, commands::shared::error::CommandError, view},
     backbone::FeaturesError,
@@ -34,6 +34,7 @@ pub(super) fn answer(
     session: &Session<'_>,
     args: &PredictArgs,
     answers: &mut Answers,
+    mut embeddings: Option<&mut Embeddings>,
 ) -> Result<Option<io::Result<()>>, Cancelled> {
     let model = session.inference().model();
     let hints = Hints { date_order: args.date_order, ..model.spec.hints() };
@@ -49,7 +50,7 @@ pub(super) fn answer(
                 &model.spec.form.table,
                 &hints,
             )?;
-            answer_table(session, files, &table, answers, out)
+            answer_table(session, files, &table, answers, out, embeddings.as_deref_mut())
         };
         let outcome = match &args.out {
             Some(path) => {
@@ -103,6 +104,7 @@ fn answer_table(
     table: &PredictionInput<'_>,
     answers: &mut Answers,
     mut out: Option<&mut dyn Write>,
+    mut embeddings: Option<&mut Embeddings>,
 ) -> Result<(), TableError> {
     let name = if let [file] = files { shown_path(file) } else { "the texts".to_owned() };
     for remark in table.remarks() {
@@ -118,32 +120,40 @@ fn answer_table(
     }
 
     let mut number = 0_u64;
-    session.answer_table(table, |block, RowAnswers { probabilities: found, notes }| {
-        for row in found.rows() {
-            answers.count(row, false);
-        }
-        for PredictionRecord { line, document, sample, .. } in block.records() {
-            number += 1;
-            let line = document.is_none().then_some(line);
-            let name =
-                document.map_or_else(|| format!("{name} row {number}"), |path| shown_path(&path));
-            match (sample, line) {
-                (Ok(row), _) => answers.print(&name, found.row(row), line, notes[row].as_deref()),
-                (Err(reason), Some(line)) => answers.print_unanswered(&name, line, &reason),
-                (Err(reason), None) => answers.fail(&name, &format!("{name}: {reason}")),
+    session.answer_table(
+        table,
+        |block, RowAnswers { probabilities: found, notes, embeddings: rows }| {
+            for row in found.rows() {
+                answers.count(row, false);
             }
-        }
-        if let Some(out) = &mut out {
-            out.write_all(
-                &block.answered(
-                    columns.len(),
-                    found
-                        .rows()
-                        .into_iter()
-                        .map(|row| answers.form().cells(row, table.has_decimal_commas())),
-                ),
-            )?;
-        }
-        Ok(())
-    })
+            for PredictionRecord { line, document, sample, .. } in block.records() {
+                number += 1;
+                let line = document.is_none().then_some(line);
+                let name = document
+                    .map_or_else(|| format!("{name} row {number}"), |path| shown_path(&path));
+                if let Some(embeddings) = &mut embeddings {
+                    embeddings.add(sample.as_ref().ok().map(|row| &rows[*row][..]));
+                }
+                match (sample, line) {
+                    (Ok(row), _) => {
+                        answers.print(&name, found.row(row), line, notes[row].as_deref())
+                    }
+                    (Err(reason), Some(line)) => answers.print_unanswered(&name, line, &reason),
+                    (Err(reason), None) => answers.fail(&name, &format!("{name}: {reason}")),
+                }
+            }
+            if let Some(out) = &mut out {
+                out.write_all(
+                    &block.answered(
+                        columns.len(),
+                        found
+                            .rows()
+                            .into_iter()
+                            .map(|row| answers.form().cells(row, table.has_decimal_commas())),
+                    ),
+                )?;
+            }
+            Ok(())
+        },
+    )
 }

@@ -1,4 +1,4 @@
-//! The warning that says why a Forward-Forward run has learnt nothing.
+//! The warning that says why a run has learnt nothing.
 
 use crate::{
     events::{Event, LayerGoodness, Note, Topic},
@@ -14,6 +14,7 @@ pub(super) struct ChanceWatch {
     last_epoch: u64,
     lr: f32,
     classifier: Classifier,
+    embeds_labels: bool,
     /// The figures of the last epoch, once they are known.
     layers: Option<Vec<LayerGoodness>>,
 }
@@ -24,6 +25,7 @@ impl ChanceWatch {
             last_epoch: spec.epochs,
             lr: spec.network.lr,
             classifier: spec.classifier,
+            embeds_labels: spec.network.embeds_labels(),
             layers: None,
         }
     }
@@ -48,8 +50,11 @@ impl ChanceWatch {
                 percent(Some(layers[layer].dead_share))
             ),
             None if self.classifier == Classifier::Goodness => "its goodness does not tell the labels apart, so try more --epochs, or --classifier softmax".to_owned(),
-            None => format!(
+            None if self.embeds_labels => format!(
                 "most units are alive, so try more --epochs, a larger --label-strength, or another rate than --lr {lr}"
+            ),
+            None => format!(
+                "most units are alive, so either the inputs say little about the label, or it needs more --epochs or another rate than --lr {lr}"
             ),
         };
         let text = format!("the model is no better than a constant answer; {reason}");

@@ -19,7 +19,7 @@ use crate::{
     spec::{Run, Spec},
     text::{megabytes, shown_path},
     train::{
-        advice::{covered_columns, machine_limit},
+        advice::{covered_columns, machine_limit, sample_limit},
         config::RunConfig,
         prepare::fine_tuning::advice::{Verdict, baseline_note, baseline_score},
     },
@@ -135,6 +135,7 @@ impl RunNotes {
         self.unexplained = (!run.data.is_drawn()).then(|| run.spec.clone());
         self.remarks = run.data.remarks().to_vec();
         self.first.extend(covered_columns(&run.spec).map(|text| Note::about(Topic::Warning, text)));
+        self.first.extend(sample_limit(&run.spec).map(Note::new));
         self.chance = Some(ChanceWatch::new(&run.spec));
         if run.data.shape().test == 0 {
             self.last.push(Note::new(NO_SCORE));

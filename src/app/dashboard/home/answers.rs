@@ -112,7 +112,7 @@ pub(super) fn for_table(
     let mut csv = input.answered_header(&columns);
     let mut shown = Vec::new();
     let answered = input.each_block(|block| {
-        let RowAnswers { probabilities: outputs, notes } = model.answer_block(Env::process(), block, &pool)?;
+        let RowAnswers { probabilities: outputs, notes, .. } = model.answer_block(Env::process(), block, &pool)?;
         for PredictionRecord { line, sample, .. } in block.records().take(SHOWN_ROWS - shown.len()) {
             shown.push(match sample {
                 Ok(row) => json!({ "line": line, "words": form.in_words(outputs.row(row)), "note": notes[row] }),

@@ -1,11 +1,11 @@
-// The chart of Forward-Forward itself: each layer's goodness with the right label and with wrong ones, against the threshold.
+// The chart of Forward-Forward itself: each layer's goodness for positive and for negative samples, against the threshold.
 
 import { layer, styled } from './colours.js';
 import { plot } from './curves.js';
 import { percent } from './format.js';
 import { setText } from './header.js';
 
-/** @typedef {{ positive: number, negative: number, dead_share: number }} LayerGoodness */
+/** @typedef {{ positive: number | null, negative: number | null, dead_share: number }} LayerGoodness */
 /** @typedef {{ epoch: number, threshold: number | null, layers: LayerGoodness[] }} Summary */
 
 /** @type {['positive' | 'negative', number[]][]} */
@@ -25,7 +25,7 @@ let drawn = {};
 export function goodness({ goodness: epochs }, { theme }) {
   if (drawn.epochs === epochs && drawn.count === epochs.length && drawn.theme === theme) return;
   drawn = { epochs, count: epochs.length, theme };
-  const last = epochs.at(-1);
+  const last = epochs.findLast(({ layers }) => layers[0].positive !== null);
   element('goodness-section').hidden = !last;
   if (!last) return;
 
@@ -47,7 +47,7 @@ export function goodness({ goodness: epochs }, { theme }) {
   }
 
   const dead = last.layers.map((it) => percent(it.dead_share)).join(', ');
-  setText(element('goodness-words'), `Mean of a unit on test samples, with the right label (positive) and with wrong ones (negative). Dead units after epoch ${last.epoch}, by layer: ${dead}`);
+  setText(element('goodness-words'), `Mean of a unit on test samples. Each layer learns to raise it for true data (positive), and to lower it for wrong labels or hybrids (negative). Dead units after epoch ${last.epoch}, by layer: ${dead}`);
   /** @type {(chart: unknown, least: number, most: number) => number[]} */
   const range = (_chart, least, most) => [0.9 * least, 1.1 * most || 1];
   /** @param {number} value */

@@ -57,8 +57,11 @@ impl ShardProducts {
         let batch = spec.batch_size;
         let is_goodness = spec.objective == Objective::Goodness;
         // The first layer multiplies an image once for all passes.
-        let (forward, backward) =
-            if is_goodness && shard.layer > 0 { (3 * batch, 2 * batch) } else { (batch, batch) };
+        let (forward, backward) = if spec.embeds_labels() && shard.layer == 0 {
+            (batch, batch)
+        } else {
+            (spec.passes() * batch, spec.objective.trained_passes() * batch)
+        };
         let weights = main.shape();
         let (fan_in, fan_out) = weights;
         let positions = main.uses;

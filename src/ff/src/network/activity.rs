@@ -1,4 +1,4 @@
-//! What the layers of a Forward-Forward network do with labelled samples: their goodness, and their dead units.
+//! What the layers do with labelled samples: their goodness, and their dead units.
 
 use ndarray::Array2;
 
@@ -7,34 +7,42 @@ use crate::{
     samples::Label,
 };
 
-/// One layer's response to a block of N images. The rows are the neutral pass, then N for each label.
+/// One layer's response to a block of images.
 #[derive(Debug, Default)]
 pub(super) struct Response {
-    /// The goodness of each row, over all shards.
+    /// The goodness of each row, over all shards; empty with the softmax objective.
     goodness: Vec<f32>,
-    /// Whether each unit fired in any row.
+    /// Whether each unit, or each channel, fired in any row.
     fired: Vec<bool>,
 }
 
 impl Response {
-    /// Adds the layer's next shard.
-    pub(super) fn add_shard(&mut self, goodness: &[f32], outputs: &Array2<f32>) {
+    /// Adds the layer's next shard, which has these `channels`.
+    pub(super) fn add_shard(&mut self, goodness: &[f32], outputs: &Array2<f32>, channels: usize) {
         self.goodness.resize(goodness.len(), 0.0);
         add(&mut self.goodness, goodness);
 
         let first = self.fired.len();
-        self.fired.resize(first + outputs.ncols(), false);
-        for row in flat(outputs).chunks_exact(outputs.ncols()) {
-            for (fired, output) in self.fired[first..].iter_mut().zip(row) {
+        self.fired.resize(first + channels, false);
+        for position in flat(outputs).chunks_exact(channels) {
+            for (fired, output) in self.fired[first..].iter_mut().zip(position) {
                 *fired |= *output > 0.0;
             }
         }
+    }
+
+    /// Images x passes: the mean goodness of a unit.
+    pub(super) fn by_pass(&self, images: usize) -> Array2<f32> {
+        Array2::from_shape_fn((images, self.goodness.len() / images), |(image, pass)| {
+            self.goodness[pass * images + image] / self.fired.len() as f32
+        })
     }
 }
 
 /// The sums of one layer's responses to labelled samples.
 #[derive(Debug, Clone, Default)]
 pub struct LayerActivity {
+    /// The samples that have a goodness.
     samples: u32,
     positive: f64,
     negative: f64,
@@ -42,49 +50,37 @@ pub struct LayerActivity {
 }
 
 impl LayerActivity {
-    /// Adds the response to the images that have these labels.
-    pub(super) fn add(&mut self, response: &Response, labels: &[Label]) {
-        let images = labels.len();
-        let classes = response.goodness.len() / images - 1;
-        for (image, label) in labels.iter().enumerate() {
-            for class in 0..classes {
-                let goodness = f64::from(response.goodness[(class + 1) * images + image]);
-                if class == usize::from(*label) {
-                    self.positive += goodness;
-                } else {
-                    self.negative += goodness / (classes - 1) as f64;
-                }
-            }
-            self.samples += 1;
-        }
-
+    pub(super) fn add_fired(&mut self, response: &Response) {
         self.fired.resize(response.fired.len(), false);
         for (before, now) in self.fired.iter_mut().zip(&response.fired) {
             *before |= now;
         }
     }
 
-    /// The mean goodness of a unit, with the right label.
-    #[must_use]
-    pub fn positive_goodness(&self) -> f64 {
-        self.positive / self.outputs()
+    /// Adds a sample. Of the goodness of its `alternatives`, one is `positive` and the others are negative.
+    pub(super) fn add_goodness(&mut self, alternatives: &[f32], positive: Label) {
+        for (at, goodness) in alternatives.iter().enumerate() {
+            if at == usize::from(positive) {
+                self.positive += f64::from(*goodness);
+            } else {
+                self.negative += f64::from(*goodness) / (alternatives.len() - 1) as f64;
+            }
+        }
+        self.samples += 1;
     }
 
-    /// The mean goodness of a unit, over all wrong labels.
+    /// The mean goodness of a unit, for positive and for negative samples; `None` if the layer learns no goodness.
     #[must_use]
-    pub fn negative_goodness(&self) -> f64 {
-        self.negative / self.outputs()
+    pub fn goodness(&self) -> Option<[f64; 2]> {
+        let samples = f64::from(self.samples);
+        (self.samples > 0).then(|| [self.positive / samples, self.negative / samples])
     }
 
-    /// The share of the units that fired for no sample and no label.
+    /// The share of the units that never fired.
     #[must_use]
     pub fn dead_share(&self) -> f64 {
         let dead = self.fired.iter().filter(|fired| !**fired).count();
         dead as f64 / self.fired.len().max(1) as f64
-    }
-
-    fn outputs(&self) -> f64 {
-        (f64::from(self.samples) * self.fired.len() as f64).max(1.0)
     }
 }
 
@@ -96,14 +92,16 @@ mod tests {
 
     #[test]
     fn the_right_label_is_positive_and_a_unit_must_fire_once_to_live() {
-        // One image of three classes, in two shards of two units.
+        // One image of three classes, in two shards of two units. The neutral pass comes first.
         let mut response = Response::default();
-        response.add_shard(&[9.0, 1.0, 6.0, 3.0], &array![[0., 0.], [0., 1.], [0., 0.], [0., 0.]]);
-        response.add_shard(&[9.0, 1.0, 2.0, 3.0], &Array2::zeros((4, 2)));
+        let outputs = array![[0., 0.], [0., 1.], [0., 0.], [0., 0.]];
+        response.add_shard(&[9.0, 1.0, 6.0, 3.0], &outputs, 2);
+        response.add_shard(&[9.0, 1.0, 2.0, 3.0], &Array2::zeros((4, 2)), 2);
 
         let mut layer = LayerActivity::default();
-        layer.add(&response, &[1]);
-        let found = [layer.positive_goodness(), layer.negative_goodness(), layer.dead_share()];
-        assert_eq!(found, [2.0, 1.0, 0.75]);
+        layer.add_fired(&response);
+        assert_eq!((layer.goodness(), layer.dead_share()), (None, 0.75));
+        layer.add_goodness(&flat(&response.by_pass(1))[1..], 1);
+        assert_eq!(layer.goodness(), Some([2.0, 1.0]));
     }
 }

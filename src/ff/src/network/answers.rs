@@ -3,16 +3,19 @@
 //! Activations are not rounded. Images pass through one layer at a time, in blocks, so memory stays
 //! bounded and training can take over between blocks.
 
-use ndarray::{Array2, ArrayView2, Axis};
+use std::ops::Range;
+
+use ndarray::{Array2, ArrayView2, Axis, aview1};
 
 use super::Layers;
 use super::activity::{LayerActivity, Response};
 use crate::limits::BYTE_CLASSES;
 use crate::numerics::Buffers;
 use crate::numerics::matrix::{argmax_rows, flat, flat_mut, rows};
+use crate::numerics::reductions::add;
 use crate::numerics::workers::Workers;
-use crate::samples::Label;
 use crate::samples::augment::view_of;
+use crate::samples::{Label, with_negative_images};
 use crate::shard::activations::{Activations, concat_in};
 use crate::shard::first_layer::{Labels, Scales, prepare};
 use crate::shard::{Context, ShardState};
@@ -71,6 +74,19 @@ impl NetworkSpec {
         scores / heads as f32
     }
 
+    /// The number of values that [`embed`] gives for a sample and a layer.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn embedding_width(&self, layer: usize) -> usize {
+        self.pooled_columns(layer).map_or(self.layers.map(layer + 1).channels, |own| own.len())
+    }
+
+    /// Where the pooled outputs of a transformer's group stand among those of all groups.
+    fn pooled_columns(&self, layer: usize) -> Option<Range<usize>> {
+        let own = self.pooled_features(layer)..self.pooled_features(layer + 1);
+        (self.layers.tuning().has_joint_head && !own.is_empty()).then_some(own)
+    }
+
     fn largest_map(&self) -> usize {
         (0..self.depth())
             .flat_map(|layer| self.ops(layer))
@@ -84,7 +100,7 @@ impl NetworkSpec {
     #[must_use]
     pub fn inference_values(&self, samples: usize) -> usize {
         let largest = self.largest_map();
-        let hypotheses = if self.objective == Objective::Goodness { self.classes } else { 0 };
+        let hypotheses = if self.embeds_labels() { self.classes } else { self.passes() - 1 };
         let rows = samples.min((GROUP_VALUES / largest).clamp(1, GROUP))
             * (1 + hypotheses)
             * usize::from(self.views);
@@ -102,17 +118,36 @@ impl NetworkSpec {
     }
 }
 
-/// N images during inference. The rows are the neutral pass, then one pass per label.
+/// What inference computes.
+#[derive(Clone, Copy)]
+struct Scope {
+    /// The layers that run, from the first.
+    depth: usize,
+    /// The labels that are tried, each in a pass of its own.
+    hypotheses: usize,
+    /// Whether each layer's response is recorded. That takes a pass of hybrids, if the network learns from those.
+    observes: bool,
+}
+
+impl Scope {
+    /// All layers, and the neutral pass alone.
+    fn plain(spec: &NetworkSpec) -> Self {
+        Self { depth: spec.depth(), hypotheses: 0, observes: false }
+    }
+}
+
+/// N images during inference. The rows are the neutral pass, then one pass per label or one of hybrids.
 struct Block {
+    scope: Scope,
     images: usize,
     below: Input,
-    /// Goodness so far of each row.
+    /// Goodness so far of the neutral pass and of those of the labels.
     goodness: Vec<f32>,
     /// N x classes for each layer so far: accumulated, or its own with the softmax objective.
     layers: Vec<Array2<f32>>,
     /// The pooled outputs of the groups with adapters so far.
     pooled: Array2<f32>,
-    /// Of each layer so far, if labels are tried.
+    /// Of each layer so far, if they are observed.
     responses: Vec<Response>,
 }
 
@@ -135,11 +170,11 @@ pub fn answer<L: Layers>(
     tries_labels: bool,
     workers: &dyn Workers,
 ) -> Result<Answers, L::Error> {
-    collect_answers(layers, pixels, tries_labels, workers, |_| ())
+    collect_answers(layers, pixels, tries_labels, workers, None)
 }
 
-/// As [`answer`] with all labels tried. With the goodness objective, `activity` gathers what each layer does with
-/// these images, whose true classes are `labels`.
+/// As [`answer`] with all labels tried. `activity` gathers what each layer does with these images, whose true
+/// classes are `labels`. It stays empty for a pretrained network.
 ///
 /// # Errors
 /// If a layer cannot be loaded.
@@ -153,33 +188,62 @@ pub fn answer_and_observe<L: Layers>(
     activity: &mut Vec<LayerActivity>,
     workers: &dyn Workers,
 ) -> Result<Answers, L::Error> {
-    collect_answers(layers, pixels, true, workers, |block| {
+    if layers.spec().layers.has_stages() {
+        return answer(layers, pixels, true, workers);
+    }
+    let observe = &mut |spec: &NetworkSpec, block: &Block| {
         let (own, later) = labels.split_at(block.images);
         labels = later;
-        activity.resize_with(block.responses.len(), LayerActivity::default);
-        for (layer, response) in activity.iter_mut().zip(&block.responses) {
-            layer.add(response, own);
-        }
-    })
+        activity.resize_with(spec.depth(), LayerActivity::default);
+        block.add_activity(spec, own, activity);
+    };
+    collect_answers(layers, pixels, true, workers, Some(observe))
 }
+
+/// The outputs of a layer for raw images, as the next layer reads them: a row for each image.
+///
+/// A map gives the mean of each channel, and a group of a transformer its pooled outputs.
+///
+/// # Errors
+/// If a layer cannot be loaded.
+///
+/// # Panics
+/// If an image is not as wide as the input, or there is no such layer.
+pub fn embed<L: Layers>(
+    layers: &mut L,
+    pixels: &Array2<f32>,
+    layer: usize,
+    workers: &dyn Workers,
+) -> Result<Array2<f32>, L::Error> {
+    let mut all = Array2::zeros((0, layers.spec().embedding_width(layer)));
+    let scope = Scope { depth: layer + 1, ..Scope::plain(layers.spec()) };
+    forward(layers, pixels, scope, workers, |spec, block| {
+        append(&mut all, &block.embeddings(spec))
+    })?;
+    Ok(all)
+}
+
+type Observer<'a> = &'a mut dyn FnMut(&NetworkSpec, &Block);
 
 fn collect_answers<L: Layers>(
     layers: &mut L,
     pixels: &Array2<f32>,
     tries_labels: bool,
     workers: &dyn Workers,
-    mut observe: impl FnMut(&Block),
+    mut observer: Option<Observer<'_>>,
 ) -> Result<Answers, L::Error> {
     let spec = layers.spec();
-    let is_tried = tries_labels && spec.objective == Objective::Goodness;
-    let hypotheses = if is_tried { spec.classes } else { 0 };
+    let hypotheses = if tries_labels && spec.embeds_labels() { spec.classes } else { 0 };
+    let scope = Scope { hypotheses, observes: observer.is_some(), ..Scope::plain(spec) };
     let mut all = Answers {
         softmax: Array2::zeros((0, spec.classes)),
         goodness: Array2::zeros((0, hypotheses)),
         layers: vec![Array2::zeros((0, spec.classes)); spec.depth()],
     };
-    forward(layers, pixels, hypotheses, workers, |spec, block| {
-        observe(block);
+    forward(layers, pixels, scope, workers, |spec, block| {
+        if let Some(observe) = &mut observer {
+            observe(spec, block);
+        }
         append(&mut all.softmax, &block.logits(spec));
         append(&mut all.goodness, &block.hypotheses());
         for (to, more) in all.layers.iter_mut().zip(&block.layers) {
@@ -190,7 +254,7 @@ fn collect_answers<L: Layers>(
 }
 
 fn append(to: &mut Array2<f32>, more: &Array2<f32>) {
-    to.append(Axis(0), more.view()).expect("both have a column for each class");
+    to.append(Axis(0), more.view()).expect("both are as wide");
 }
 
 /// Passes the pooled outputs of all groups with adapters, and the logits, to `done`: block by block, a row an image.
@@ -200,16 +264,17 @@ pub(super) fn pooled_outputs<L: Layers>(
     workers: &dyn Workers,
     mut done: impl FnMut(ArrayView2<'_, f32>, Array2<f32>),
 ) -> Result<(), L::Error> {
-    forward(layers, pixels, 0, workers, |spec, block| {
+    let scope = Scope::plain(layers.spec());
+    forward(layers, pixels, scope, workers, |spec, block| {
         done(rows(&block.pooled, 0..block.images), block.logits(spec))
     })
 }
 
-/// Runs images through all layers, and passes each block to `done` in order.
+/// Runs images through the layers, and passes each block to `done` in order.
 fn forward<L: Layers>(
     layers: &mut L,
     pixels: &Array2<f32>,
-    hypotheses: usize,
+    scope: Scope,
     workers: &dyn Workers,
     mut done: impl FnMut(&NetworkSpec, &Block),
 ) -> Result<(), L::Error> {
@@ -219,7 +284,8 @@ fn forward<L: Layers>(
     }
     let largest = spec.largest_map();
     let images =
-        (BLOCK.min(BLOCK_VALUES / largest) / (1 + hypotheses) / usize::from(spec.views)).max(1);
+        (BLOCK.min(BLOCK_VALUES / largest) / (1 + scope.hypotheses) / usize::from(spec.views))
+            .max(1);
     let group = (GROUP_VALUES / largest).clamp(1, GROUP);
 
     let mut buffers = Buffers::default();
@@ -227,11 +293,9 @@ fn forward<L: Layers>(
         let end = pixels.nrows().min(start + group);
         let starts = (start..end).step_by(images);
         let mut blocks: Vec<Block> = starts
-            .map(|start| {
-                Block::from_rows(&spec, pixels, start..end.min(start + images), hypotheses)
-            })
+            .map(|start| Block::from_rows(&spec, pixels, start..end.min(start + images), scope))
             .collect();
-        for layer in 0..spec.depth() {
+        for layer in 0..scope.depth {
             let shards = layers.layer(layer)?;
             for block in &mut blocks {
                 workers.turn();
@@ -251,11 +315,11 @@ impl Block {
     fn from_rows(
         spec: &NetworkSpec,
         pixels: &Array2<f32>,
-        range: std::ops::Range<usize>,
-        hypotheses: usize,
+        range: Range<usize>,
+        scope: Scope,
     ) -> Self {
         let mut block = Array2::zeros((range.len(), pixels.ncols()));
-        block.assign(&rows(pixels, range));
+        block.assign(&rows(pixels, range.clone()));
         if spec.views > 1 {
             let shape = spec.layers.map(0);
             let others: Vec<_> =
@@ -264,25 +328,28 @@ impl Block {
                 block.append(Axis(0), other.view()).expect("both are as wide");
             }
         }
-        Self::new(spec, prepare(spec, block), hypotheses)
+        Self::new(spec, prepare(spec, block), scope, range.start)
     }
 
-    fn new(spec: &NetworkSpec, pixels: Array2<f32>, hypotheses: usize) -> Self {
+    /// Prepared images, which begin with number `first`. That number chooses the masks of their hybrids.
+    fn new(spec: &NetworkSpec, pixels: Array2<f32>, scope: Scope, first: usize) -> Self {
         let images = pixels.nrows();
-        let below = match spec.objective {
-            Objective::Goodness => {
-                let scales = Scales::new(spec, &pixels);
-                Input::Images(pixels, scales)
-            }
-            Objective::Softmax => {
-                let logits = Array2::zeros((images, spec.classes));
-                Input::Layer(Activations { states: pixels, logits })
-            }
+        let below = if spec.embeds_labels() {
+            let scales = Scales::new(spec, &pixels);
+            Input::Images(pixels, scales)
+        } else {
+            let both = if scope.observes {
+                with_negative_images(spec, first as u64, &pixels)
+            } else {
+                None
+            };
+            let states = both.unwrap_or(pixels);
+            Input::Layer(Activations { states, logits: Array2::zeros((images, spec.classes)) })
         };
-        let goodness = vec![0.0; images * (hypotheses + 1)];
+        let goodness = vec![0.0; images * (scope.hypotheses + 1)];
         let pooled = Array2::zeros((images, spec.output_logits()));
         let layers = Vec::with_capacity(spec.depth());
-        Self { images, below, goodness, pooled, layers, responses: Vec::new() }
+        Self { scope, images, below, goodness, pooled, layers, responses: Vec::new() }
     }
 
     fn forward(
@@ -295,9 +362,8 @@ impl Block {
     ) {
         let zeros = Array2::zeros((self.images, spec.classes));
         let mut shards = Vec::with_capacity(shards_of.len());
-        let tries_labels =
-            spec.objective == Objective::Goodness && self.goodness.len() > self.images;
-        let mut response = tries_labels.then(Response::default);
+        let mut response = self.scope.observes.then(Response::default);
+        let channels = spec.output(Shard { layer, index: 0 }).channels;
         for (index, state) in shards_of.iter().enumerate() {
             let cx = &mut Context { spec, shard: Shard { layer, index }, buffers, workers };
             if let Input::Layer(below) = &self.below
@@ -306,13 +372,16 @@ impl Block {
                 let (outputs, logits) = state.infer_ops(cx, &below.states, &self.pooled);
                 let Activations { states, logits: pooled } = outputs;
                 self.pooled = pooled;
+                if let Some(response) = &mut response {
+                    response.add_shard(&[], &states, channels);
+                }
                 shards.push(Activations { states, logits });
                 continue;
             }
             self.pre_activations(cx, state);
             let states = state.infer(cx);
             if let Some(response) = &mut response {
-                response.add_shard(&cx.buffers.goodness[..self.goodness.len()], &states);
+                response.add_shard(&cx.buffers.goodness[..states.nrows()], &states, channels);
             }
             if spec.objective == Objective::Goodness && spec.counts(layer) {
                 for (sum, own) in self.goodness.iter_mut().zip(&cx.buffers.goodness) {
@@ -320,7 +389,9 @@ impl Block {
                 }
             }
             let below = match (&self.below, spec.objective) {
-                (Input::Layer(below), Objective::Goodness) if spec.counts(layer - 1) => {
+                (Input::Layer(below), Objective::Goodness)
+                    if layer > 0 && spec.counts(layer - 1) =>
+                {
                     &below.logits
                 }
                 _ => &zeros,
@@ -378,6 +449,50 @@ impl Block {
                 counted.fold(zeros, |sum, (_, own)| sum + own)
             }
         }
+    }
+
+    /// Adds the responses to these images, which have these labels, to each layer's `activity`.
+    fn add_activity(&self, spec: &NetworkSpec, labels: &[Label], activity: &mut [LayerActivity]) {
+        let contrast = spec.layers.contrast();
+        for ((layer, response), logits) in
+            activity.iter_mut().zip(&self.responses).zip(&self.layers)
+        {
+            layer.add_fired(response);
+            let goodness = match spec.objective {
+                Objective::Goodness => response.by_pass(self.images),
+                Objective::Softmax if contrast.goodness_head => logits / contrast.scale,
+                Objective::Softmax => continue,
+            };
+
+            let neutral_passes = usize::from(spec.embeds_labels());
+            for (row, label) in flat(&goodness).chunks_exact(goodness.ncols()).zip(labels) {
+                let positive = if contrast.is_unsupervised() { 0 } else { *label };
+                layer.add_goodness(&row[neutral_passes..], positive);
+            }
+        }
+    }
+
+    /// The outputs of the last layer that ran, for the first view of each image.
+    fn embeddings(&self, spec: &NetworkSpec) -> Array2<f32> {
+        let layer = self.scope.depth - 1;
+        let mut all = Array2::zeros((self.images, spec.embedding_width(layer)));
+        if let Some(own) = spec.pooled_columns(layer) {
+            for (mut row, pooled) in
+                all.rows_mut().into_iter().zip(flat(&self.pooled).chunks(self.pooled.ncols()))
+            {
+                row.assign(&aview1(&pooled[own.clone()]));
+            }
+        } else if let Input::Layer(outputs) = &self.below {
+            let map = spec.output(Shard { layer, index: 0 });
+            let shards = flat(&outputs.states).chunks_exact(map.values());
+            for (sums, shard) in flat_mut(&mut all).chunks_exact_mut(map.channels).zip(shards) {
+                for position in shard.chunks_exact(map.channels) {
+                    add(sums, position);
+                }
+            }
+            all /= map.positions() as f32;
+        }
+        all
     }
 
     /// N x hypotheses: goodness of each label.

@@ -30,7 +30,7 @@ use crate::{
 };
 
 pub use activity::LayerActivity;
-pub use answers::{Answers, answer, answer_and_observe};
+pub use answers::{Answers, answer, answer_and_observe, embed};
 pub use distillation::DistillationSet;
 pub use error::NetworkError;
 pub use evaluate::{Evaluation, Fit, HeldOut, evaluate};

@@ -422,7 +422,8 @@ pub fn hash_layers<L: Layers>(layers: &mut L) -> Result<blake3::Hash, L::Error> 
     all.sort_by(|a, b| a.name.cmp(&b.name));
     let mut hasher = begin_hash(all.len());
     // `heads.*` sorts before `layers.*`, and the tensors of a layer stay together.
-    let (heads, others) = all.split_at(spec.depth());
+    let (heads, others) =
+        all.split_at(all.partition_point(|entry| matches!(entry.source, Source::Head)));
     for entry in heads {
         add_heads(&mut hasher, entry, &layers.heads(entry.layer)?);
     }

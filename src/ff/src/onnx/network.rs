@@ -4,9 +4,21 @@ use super::nodes::{LayerTensors, Weights, write_ops};
 use super::{OnnxGraph, OnnxValue};
 use crate::map::Layout;
 use crate::network::Tensor;
+use crate::shard::goodness_head::GoodnessHead;
 use crate::spec::NetworkSpec;
 
 impl NetworkSpec {
+    /// Adds the last layer's goodness head to a graph, after [`NetworkSpec::write_onnx`]; `None` if its head has weights.
+    #[doc(hidden)]
+    pub fn write_goodness_head(
+        &self,
+        graph: &mut impl OnnxGraph,
+        outputs: &OnnxValue,
+    ) -> Option<OnnxValue> {
+        let head = GoodnessHead::new(self, self.top_shard())?;
+        Some(head.write_onnx(graph, outputs, self.shards_per_layer))
+    }
+
     /// Adds the layers and the last head to a graph, and returns the input of that head's output layer.
     ///
     /// # Panics

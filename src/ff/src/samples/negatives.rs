@@ -1,4 +1,4 @@
-//! The order of the samples in an epoch, and their wrong labels.
+//! The order of the samples in an epoch, and their wrong labels or negative images.
 //!
 //! A wrong label is drawn from the softmax of the wrong classes' accumulated neutral logits, divided by the
 //! temperature. With L layers, chapter c reads the table from the end of chapter c - L - `extra_lag`. Where the network
@@ -6,10 +6,12 @@
 
 use ndarray::Array2;
 
+use super::hybrids::with_hybrids;
 use crate::{
     rng::{Key, Purpose},
     shard::Fault,
     spec::{Negatives, NetworkSpec},
+    variants::NegativeData,
 };
 
 /// A wrong label for each sample, or none without a negative pass. It comes from `table` if present
@@ -148,6 +150,18 @@ fn draw(logits: impl Iterator<Item = f32> + Clone, right: u8, at: f32) -> u8 {
         }
     }
     last
+}
+
+/// B prepared images, followed by their negatives; `None` if those are the same images with wrong labels.
+pub(crate) fn with_negative_images(
+    spec: &NetworkSpec,
+    step: u64,
+    images: &Array2<f32>,
+) -> Option<Array2<f32>> {
+    match spec.layers.contrast().negative_data {
+        NegativeData::WrongLabels => None,
+        NegativeData::Hybrids => Some(with_hybrids(spec, step, images)),
+    }
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! The optimiser's state must be finite too, with no negative second moment.
 //!
 //! Rule: rows come in the order positive, negative, neutral pass, each in batch order; the softmax
-//! objective has the neutral pass alone.
+//! objective has the neutral pass alone, and hybrids have none.
 
 use std::fmt;
 
@@ -19,7 +19,7 @@ use crate::numerics::{
 /// The outputs of a shard, or of a whole layer, that the next layer reads in one step of B samples.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Activations {
-    /// 3B x H outputs (B x H with the softmax objective), row-major, none below zero unless they are tokens; each row of
+    /// 3B x H outputs (2B x H with hybrids, B x H with the softmax objective), row-major, none below zero unless they are tokens; each row of
     /// each shard has a goodness of 1 for each unit or is all zero, unless it was normalised over the mini-batch.
     pub states: Array2<f32>,
     /// B x classes logits of the neutral pass, row-major, accumulated over the layers so far; B x 0

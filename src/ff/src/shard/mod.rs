@@ -7,6 +7,7 @@ pub(crate) mod batch_norm;
 pub(crate) mod dropout;
 pub(crate) mod first_layer;
 mod goodness;
+pub(crate) mod goodness_head;
 mod head;
 mod objectives;
 mod pass;

@@ -2,13 +2,14 @@
 //!
 //! With goodness, each head learns by cross-entropy given the logits of the layers below. With softmax, a head stands
 //! alone, and its exact gradient goes into its own layer only. Convolutions need softmax: in one comparison on
-//! CIFAR-10, goodness methods reached 29 to 42 %, and a local cross-entropy 89 % (arXiv 2609.33240).
+//! CIFAR-10, methods with negative samples reached 29 to 42 %, and a local cross-entropy 89 % (arXiv 2609.33240).
 
 use ndarray::Array2;
 
 use super::activations::Activations;
 use super::activations::Fault;
 use super::dropout::Dropout;
+use super::goodness_head::GoodnessHead;
 use super::head::HeadPass;
 use super::head::passed_up;
 use super::pass::{Mode, Pass};
@@ -19,14 +20,14 @@ use crate::numerics::matrix::{flat, flat_mut, rows};
 use crate::numerics::product::product;
 use crate::numerics::workers::Phase;
 use crate::optimizer::{Group, Rule};
-use crate::spec::Objective;
+use crate::spec::{Objective, Wiring};
 use crate::target::{Outcome, Truth};
 
 /// The measurements of one step of a shard.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct StepReport {
-    /// The layer's loss, in nats. Goodness: the mean over the positive and
-    /// the negative samples. Softmax: `head_loss`. Not finite if the outputs overflow.
+    /// The loss that the layer minimises, in nats. Goodness: the mean over the positive and the negative
+    /// samples. Softmax: `head_loss`, but against the smoothed labels. Not finite if the outputs overflow.
     pub loss: f32,
     /// The head's mean cross-entropy, in nats. Goodness: of the logits accumulated up to this
     /// shard. Softmax: of its own logits.
@@ -83,13 +84,7 @@ impl ShardState {
         let mode = layer_rule.map_or(Mode::Inference, |_| Mode::Training(&dropout));
         let layer = Pass::of_layer(&wiring, inputs).forward(cx, self, mode);
 
-        let head =
-            HeadPass::new(cx, self, &wiring, layer.outputs(), Mode::Training(&Dropout::none()));
-        let mut errors =
-            self.logits(cx, head.features(), &cx.spec.prior_logits(truth.labels.len()));
-        let outcome = cx.spec.target().gradients(&mut errors, truth, cx.spec.label_smoothing);
-        let gradients = head.backward(cx, self, rule, &errors);
-
+        let (outcome, gradients) = self.train_head(cx, rule, &wiring, layer.outputs(), truth);
         match &layer_rule {
             Some(rule) => drop(layer.backward(cx, self, rule, gradients)),
             None => cx.buffers.give(gradients),
@@ -102,6 +97,29 @@ impl ShardState {
             self.train_joint(cx.spec, place, outputs.pooled_outputs(), truth);
         }
         report.with(Objective::Softmax, outputs)
+    }
+
+    /// Trains the head of a shard with batch normalisation, and returns the gradients of the shard's `outputs`.
+    fn train_head(
+        &mut self,
+        cx: &mut Context<'_>,
+        rule: &Rule,
+        wiring: &Wiring,
+        outputs: &Array2<f32>,
+        truth: Truth<'_>,
+    ) -> (Outcome, Array2<f32>) {
+        let spec = cx.spec;
+        let priors = spec.prior_logits(truth.labels.len());
+        if let Some(head) = GoodnessHead::new(spec, cx.shard) {
+            let mut errors = head.logits(cx, outputs) + &priors;
+            let outcome = spec.target().gradients(&mut errors, truth, spec.label_smoothing);
+            return (outcome, head.gradients(cx, outputs, &errors));
+        }
+
+        let head = HeadPass::new(cx, self, wiring, outputs, Mode::Training(&Dropout::none()));
+        let mut errors = self.logits(cx, head.features(), &priors);
+        let outcome = spec.target().gradients(&mut errors, truth, spec.label_smoothing);
+        (outcome, head.backward(cx, self, rule, &errors))
     }
 
     /// A step that learns nothing, and records its answers.
@@ -132,6 +150,10 @@ impl ShardState {
 
         if let Some(place) = &wiring.joint {
             let logits = self.joint_logits(place, outputs.pooled_outputs());
+            return (outputs, logits);
+        }
+        if let Some(head) = GoodnessHead::new(cx.spec, cx.shard) {
+            let logits = head.logits(cx, &outputs.states);
             return (outputs, logits);
         }
 
@@ -189,7 +211,7 @@ impl ShardState {
         let sums = goodness::column_sums(h, width);
         rule.for_group(Group::Bias).update(&mut self.bias, &sums, cx.workers);
 
-        let neutral = rows(&outputs.states, 2 * batch..3 * batch);
+        let neutral = rows(&outputs.states, cx.spec.head_rows(batch));
         let logits = self.logits(cx, neutral, below);
         let mut errors = logits.clone();
         let outcome = cx.spec.target().gradients(&mut errors, truth, 0.0);
@@ -233,7 +255,7 @@ impl StepReport {
     fn of_softmax(outcome: &Outcome, magnitude: f32) -> Self {
         Self {
             // Outputs that overflow are normalised to zero, which would hide them from the loss.
-            loss: if magnitude.is_finite() { outcome.loss } else { f32::INFINITY },
+            loss: if magnitude.is_finite() { outcome.smoothed_loss } else { f32::INFINITY },
             head_loss: outcome.loss,
             correct: outcome.correct,
             positive_goodness: magnitude,

@@ -2,7 +2,7 @@
 //!
 //! Rule: all passes of a step see the weights from before the step.
 
-use std::mem::take;
+use std::{borrow::Cow, mem::take};
 
 use ndarray::Array2;
 
@@ -21,9 +21,21 @@ use crate::numerics::Buffers;
 use crate::numerics::matrix::{flat, flat_mut, rows};
 use crate::numerics::workers::{Phase, Workers};
 use crate::optimizer::Rule;
-use crate::samples::LayerInput;
+use crate::samples::{LayerInput, with_negative_images};
 use crate::spec::{NetworkSpec, Objective, Precision, Shard};
 use crate::target::Truth;
+
+/// The rows of all passes of a step; `None` for images whose label slots are still to be filled.
+fn unlabelled<'a>(
+    spec: &NetworkSpec,
+    step: u64,
+    input: &LayerInput<'a>,
+) -> Option<Cow<'a, Array2<f32>>> {
+    if spec.objective == Objective::Softmax || input.logits.is_some() {
+        return Some(Cow::Borrowed(input.values));
+    }
+    with_negative_images(spec, step, input.values).map(Cow::Owned)
+}
 
 impl ShardState {
     /// Trains the shard for one step. The outputs are not rounded.
@@ -41,8 +53,8 @@ impl ShardState {
         let cx = &mut Context { spec, shard, buffers, workers };
         let batch = input.labels.len();
         let below = input.lower_logits(spec);
-        if spec.objective == Objective::Softmax || input.logits.is_some() {
-            return self.train_on(cx, input.values, &below, input.truth());
+        if let Some(inputs) = unlabelled(spec, self.step, input) {
+            return self.train_on(cx, &inputs, &below, input.truth());
         }
 
         let scales = self.multiply_labelled(cx, input);
@@ -100,8 +112,8 @@ impl ShardState {
     ) -> Activations {
         let cx = &mut Context { spec, shard, buffers, workers };
         let below = input.lower_logits(spec);
-        if spec.objective == Objective::Softmax || input.logits.is_some() {
-            return self.forward_on(cx, step, input.values, &below);
+        if let Some(inputs) = unlabelled(spec, step, input) {
+            return self.forward_on(cx, step, &inputs, &below);
         }
         self.multiply_labelled(cx, input);
         self.finish_forward(cx, step, &below)
@@ -146,7 +158,7 @@ impl ShardState {
         let states = self.activate(cx, &Dropout::new(cx.spec, cx.shard, step)).states;
         let batch = below.nrows();
         let logits = if cx.spec.counts(cx.shard.layer) && cx.spec.objective == Objective::Goodness {
-            self.logits(cx, rows(&states, 2 * batch..3 * batch), below)
+            self.logits(cx, rows(&states, cx.spec.head_rows(batch)), below)
         } else {
             below.clone()
         };

@@ -256,7 +256,7 @@ impl Architecture {
         self.target = target;
     }
 
-    /// The goodness and the loss of its layers, if they learn by the goodness objective.
+    /// How its layers learn from goodness, by the goodness objective or with a goodness head.
     #[must_use]
     pub fn contrast(&self) -> Contrast {
         self.contrast

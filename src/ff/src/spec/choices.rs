@@ -134,6 +134,8 @@ impl Delta {
 
 impl Objective {
     /// The passes of a mini-batch: positive, negative and neutral, or the neutral one alone.
+    ///
+    /// [`NetworkSpec::passes`](crate::NetworkSpec::passes) also knows the variant without labels.
     #[must_use]
     pub fn passes(self) -> usize {
         match self {

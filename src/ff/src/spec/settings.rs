@@ -142,8 +142,9 @@ impl NetworkSpec {
     ) -> Self {
         let layers = layers.into();
         let is_goodness = objective == Objective::Goodness;
+        let has_labels = is_goodness && !layers.contrast().is_unsupervised();
         let label_embedding =
-            if is_goodness { LabelEmbedding::Overlay } else { LabelEmbedding::None };
+            if has_labels { LabelEmbedding::Overlay } else { LabelEmbedding::None };
         let (goodness, softmax) = optimizer.default_rates();
         let [lr, head_lr, weight_decay, head_weight_decay] =
             if is_goodness { goodness } else { softmax };
@@ -154,10 +155,10 @@ impl NetworkSpec {
             classes,
             shards_per_layer: 1,
             objective,
-            negatives: if is_goodness { Negatives::Random } else { Negatives::None },
+            negatives: if has_labels { Negatives::Random } else { Negatives::None },
             negative_temperature: 1.0,
             label_embedding,
-            label_strength: if is_goodness { 1.0 } else { 0.0 },
+            label_strength: if has_labels { 1.0 } else { 0.0 },
             shift: 0,
             flip: false,
             alternate_flip: false,
@@ -239,7 +240,7 @@ impl NetworkSpec {
 
         self.check_norm()?;
         self.check_conditions()?;
-        self.layers.contrast().check(self.objective)?;
+        self.check_variant()?;
         self.check_objective()?;
         self.check_numbers()
     }
@@ -291,6 +292,7 @@ impl NetworkSpec {
 
     fn check_objective(&self) -> Result<(), SpecError> {
         let unused = match self.objective {
+            Objective::Goodness if !self.embeds_labels() => [("", false); 4],
             Objective::Goodness if self.negatives == Negatives::None => {
                 return Err(SpecError::NoNegatives);
             }

@@ -100,8 +100,7 @@ impl NetworkSpec {
         self.input(shard.layer).map.values()
     }
 
-    /// The number of values that a shard outputs per sample and pass. With the goodness objective, its
-    /// threshold.
+    /// The number of values that a shard outputs per sample and pass.
     #[must_use]
     pub fn width(&self, shard: Shard) -> usize {
         self.output(shard).values()

@@ -143,7 +143,11 @@ impl NetworkSpec {
 
         let first_of_head = wiring.parameters.len();
         let head = self.head_ops(shard);
-        let features = Layout::of(head.output());
+        let (features, logits) = if self.layers.contrast().goodness_head {
+            (nothing, 0)
+        } else {
+            (Layout::of(head.output()), self.classes)
+        };
         let head = head.finish();
         let head_signs = signs(&head, output_sign);
         for op in head {
@@ -162,7 +166,7 @@ impl NetworkSpec {
                 0,
             ));
         }
-        wiring.parameters.push(ParameterSpec::new("output", Group::Output, features, self.classes));
+        wiring.parameters.push(ParameterSpec::new("output", Group::Output, features, logits));
         wiring
     }
 
@@ -173,6 +177,7 @@ impl NetworkSpec {
         let pooled = map.within(if has_stages { STAGE_HEAD_SIDE } else { HEAD_SIDE });
         let mut ops = OpList::new(map);
         match self.head {
+            _ if self.layers.contrast().goodness_head => {}
             // It folds into the single linear layer that the pretrained network ends with.
             _ if self.layers.tuning().has_tokens
                 || (has_stages && shard.layer + 1 == self.depth()) =>
@@ -293,6 +298,7 @@ impl NetworkSpec {
     #[must_use]
     pub fn step_macs(&self, shard: Shard) -> u64 {
         let (layer_products, head_products) = match (self.objective, shard.layer) {
+            (Objective::Goodness, _) if !self.embeds_labels() => (4, 2),
             // The three passes of the first layer share one product.
             (Objective::Goodness, 0) => (2, 2),
             (Objective::Goodness, _) => (5, 2),
@@ -302,7 +308,8 @@ impl NetworkSpec {
         };
 
         let head = self.head_ops(shard);
-        let output_layer = head.output().values() as u64 * self.classes as u64;
+        let logits = if self.layers.contrast().goodness_head { 1 } else { self.classes };
+        let output_layer = head.output().values() as u64 * logits as u64;
         let head = head.finish().iter().map(Op::macs).sum::<u64>() + output_layer;
 
         // These also pass the gradient on.

@@ -3,25 +3,28 @@
 use ndarray::Array2;
 
 use crate::numerics::matrix::flat_mut;
-use crate::numerics::reductions::argmax;
+use crate::numerics::reductions::{argmax, sum};
 use crate::onnx::{Attribute, OnnxGraph, OnnxValue};
 use crate::samples::Label;
 
 pub(crate) struct Outcome {
     /// The mean loss of a sample.
     pub(crate) loss: f32,
+    /// The mean loss against the smoothed labels, which is what a step minimises.
+    pub(crate) smoothed_loss: f32,
     /// Samples whose largest logit was the label's; 0 unless the target is a class.
     pub(crate) correct: u32,
 }
 
 /// Turns logits (B x classes) into gradients of the log-likelihood: smoothed one-hot label
-/// minus softmax. The reported loss uses the unsmoothed label.
+/// minus softmax.
 ///
 /// With smoothing S, the target is 1 - S for the label, plus S / classes for each class.
 pub(super) fn gradients(logits: &mut Array2<f32>, labels: &[Label], smoothing: f32) -> Outcome {
     let classes = logits.ncols();
     let share = smoothing / classes as f32;
     let mut loss = 0.0f64;
+    let mut of_smoothing = 0.0f64;
     let mut correct = 0;
     for (row, &label) in flat_mut(logits).chunks_exact_mut(classes).zip(labels) {
         let label = usize::from(label);
@@ -29,6 +32,9 @@ pub(super) fn gradients(logits: &mut Array2<f32>, labels: &[Label], smoothing: f
         correct += u32::from(best == label);
         let top = row[best];
         let own = row[label];
+        if smoothing > 0.0 {
+            of_smoothing += f64::from(smoothing * own - share * sum(row));
+        }
         let mut total = 0.0;
         for x in row.iter_mut() {
             *x = libm::expf(*x - top);
@@ -43,7 +49,9 @@ pub(super) fn gradients(logits: &mut Array2<f32>, labels: &[Label], smoothing: f
         }
         row[label] += 1.0 - smoothing;
     }
-    Outcome { loss: (loss / labels.len() as f64) as f32, correct }
+    let [loss, smoothed_loss] =
+        [loss, loss + of_smoothing].map(|all| (all / labels.len() as f64) as f32);
+    Outcome { loss, smoothed_loss, correct }
 }
 
 pub(super) fn probabilities(mut logits: Array2<f32>) -> Array2<f32> {

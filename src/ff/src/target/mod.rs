@@ -169,7 +169,8 @@ impl Target {
             total += loss.value;
             *logit = loss.gradient as f32;
         }
-        Outcome { loss: (total / logits.nrows() as f64) as f32, correct: 0 }
+        let loss = (total / logits.nrows() as f64) as f32;
+        Outcome { loss, smoothed_loss: loss, correct: 0 }
     }
 
     /// The logits that a least-squares fit aims at; `None` for classes, where that depends on the fit.

@@ -2,8 +2,9 @@
 
 use ndarray::{Array2, Axis, concatenate};
 
-use super::{batch, mask, tiny};
+use super::{batch, mask, tiny, with_hybrid_negatives};
 use crate::numerics::matrix::rows;
+use crate::samples::hybrids::with_hybrids;
 use crate::{
     Activations, Buffers, Contrast, Encoding, FirstInput, Goodness, GoodnessLoss, Inline,
     LabelEmbedding, NetworkSpec, Optimizer, Shard, ShardState, StepReport,
@@ -11,8 +12,9 @@ use crate::{
 
 const BATCH: usize = 16;
 
-/// Shards of a layer, dropout, and where the labels are.
-const CASES: [(usize, f32, LabelEmbedding); 3] = [
+/// Shards of a layer, dropout, and where the labels are. Without labels, the negatives are hybrids.
+const CASES: [(usize, f32, LabelEmbedding); 4] = [
+    (2, 0.25, LabelEmbedding::None),
     (1, 0.0, LabelEmbedding::Overlay),
     (2, 0.0, LabelEmbedding::Append),
     (2, 0.25, LabelEmbedding::Overlay),
@@ -28,7 +30,7 @@ fn contrasts() -> Vec<Contrast> {
             hinton,
             Contrast { threshold: 0.4, ..hinton },
             symba,
-            Contrast { alpha: 9.0, ..symba },
+            Contrast { scale: 9.0, ..symba },
         ]);
     }
     all
@@ -93,7 +95,7 @@ fn likelihood(state: &ShardState, given: &RunConfig) -> f64 {
     let width = h.ncols() as f64;
     let goodness = given.goodness(&h);
     let threshold = f64::from(given.contrast.threshold) * width;
-    let alpha = f64::from(given.contrast.alpha);
+    let alpha = f64::from(given.contrast.scale);
     let pair = |(positive, negative): (&f64, &f64)| match given.contrast.loss {
         GoodnessLoss::Hinton => {
             -(threshold - positive).exp().ln_1p() - (negative - threshold).exp().ln_1p()
@@ -106,7 +108,8 @@ fn likelihood(state: &ShardState, given: &RunConfig) -> f64 {
 /// Sum over the mini-batch of the log-likelihood of the labels.
 fn head_likelihood(state: &ShardState, given: &RunConfig, below: &Array2<f32>, y: &[u8]) -> f64 {
     let states = given.normalized(&outputs(state, given));
-    let neutral = states.select(Axis(0), &(2 * BATCH..3 * BATCH).collect::<Vec<_>>());
+    let first = if states.nrows() == 3 * BATCH { 2 * BATCH } else { 0 };
+    let neutral = states.select(Axis(0), &(first..first + BATCH).collect::<Vec<_>>());
     let logits = neutral.dot(&state.head.value.mapv(f64::from)) + below.mapv(f64::from);
     let case = |(row, y): (usize, &u8)| {
         let total: f64 = logits.row(row).iter().map(|x| x.exp()).sum();
@@ -174,6 +177,9 @@ fn steps(
         ..tiny(Optimizer::Sgd, Encoding::F32, shards)
     };
     spec.layers = spec.layers.with_contrast(contrast);
+    if label_embedding == LabelEmbedding::None {
+        spec = with_hybrid_negatives(spec, [4, 5]);
+    }
     let input = batch(&spec, 0);
     let nothing = Array2::zeros((BATCH, spec.classes));
     let mut buffers = Buffers::default();
@@ -192,7 +198,8 @@ fn steps(
                 }
             };
             let inputs = match &below {
-                None => overlay(&spec, &input),
+                None if spec.embeds_labels() => overlay(&spec, &input),
+                None => normalized(&with_hybrids(&spec, 0, &input.pixels).mapv(f64::from)),
                 Some(below) => below.states.mapv(f64::from),
             };
             outs.push(out.clone());
@@ -238,7 +245,7 @@ fn outputs_logits_and_reports_are_the_definition() {
 fn gradients_are_half_the_slope_of_the_likelihood() {
     for (_, step) in all_steps() {
         // SymBa counts a pair twice, and leaves alpha over the width to the learning rate.
-        let Contrast { loss, alpha, .. } = step.given.contrast;
+        let Contrast { loss, scale: alpha, .. } = step.given.contrast;
         let width = step.before.bias.value.len() as f64;
         let factor = if loss == GoodnessLoss::Symba { width / f64::from(2.0 * alpha) } else { 1.0 };
         let f = |state: &ShardState| factor * likelihood(state, &step.given) / 2.0;

@@ -1,6 +1,8 @@
 //! Tests of the mathematics as a whole: generated data, and helpers the other test modules share.
 
 mod definition;
+mod goodness_head;
+mod hybrids;
 mod int8;
 mod local;
 mod maps;
@@ -12,8 +14,9 @@ use ndarray::Array2;
 
 use crate::shard::dropout::Dropout;
 use crate::{
-    Below, Buffers, Encoding, FirstInput, Inline, Key, Network, NetworkSpec, Objective, Optimizer,
-    Purpose, Shard, ShardState, Task, Workers, concat, decode, encode, negative_labels,
+    Below, Buffers, Contrast, Encoding, FirstInput, Inline, Key, LabelEmbedding, NegativeData,
+    Negatives, Network, NetworkSpec, Objective, Optimizer, Purpose, Shard, ShardState, Task,
+    Workers, concat, decode, encode, negative_labels,
 };
 
 /// Threads in this number, started again for every call.
@@ -57,6 +60,19 @@ pub(crate) fn tiny_for(
     }
 }
 
+/// A network of the goodness objective that learns from hybrids of images of this height and width.
+pub(crate) fn with_hybrid_negatives(spec: NetworkSpec, image_size: [usize; 2]) -> NetworkSpec {
+    let contrast =
+        Contrast { negative_data: NegativeData::Hybrids, image_size, ..spec.layers.contrast() };
+    NetworkSpec {
+        layers: spec.layers.with_contrast(contrast),
+        negatives: Negatives::None,
+        label_embedding: LabelEmbedding::None,
+        label_strength: 0.0,
+        ..spec
+    }
+}
+
 /// Generated images of a step and their labels: a class lights its own share of the pixels.
 pub(crate) fn images(spec: &NetworkSpec, step: u64) -> (Array2<f32>, Vec<u8>) {
     let mut stream = Key { epoch: step, ..Key::new(spec.seed, Purpose::Data) }.stream();
@@ -81,7 +97,7 @@ pub(crate) fn batch(spec: &NetworkSpec, step: u64) -> FirstInput {
 /// The dropout of the first step of a shard: the factor of each unit.
 pub(crate) fn mask(spec: &NetworkSpec, shard: Shard) -> Array2<f64> {
     let mut mask = Dropout::new(spec, shard, 0).mask(spec.output(shard).channels);
-    let mut ones = Array2::ones((spec.objective.passes() * spec.batch_size, spec.width(shard)));
+    let mut ones = Array2::ones((spec.passes() * spec.batch_size, spec.width(shard)));
     for (index, mut row) in ones.outer_iter_mut().enumerate() {
         mask.apply(index, row.as_slice_mut().unwrap());
     }

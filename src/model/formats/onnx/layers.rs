@@ -105,6 +105,9 @@ impl<'a> Tensors<'a> {
             images = whitened(graph, map, &images);
         }
         let features = self.network.write_onnx(graph, self.all, images);
+        if let Some(logits) = self.network.write_goodness_head(graph, &features) {
+            return logits;
+        }
         let rows = graph.flatten(&features);
         self.head(graph, self.network.top_shard().layer, &rows)
     }

@@ -13,7 +13,7 @@ use crate::{
     backbone::Extractor,
     data::Column,
     ff::{
-        Attribute, Goodness, LabelEmbedding, Network, NetworkSpec, Norm, NumberScale, Objective,
+        Attribute, Goodness, LabelEmbedding, Network, NetworkSpec, Norm, NumberScale,
         OnnxGraph as _, OnnxValue, Tensor, TextNetwork,
     },
     spec::{Classifier, Spec},
@@ -81,18 +81,18 @@ fn by_layers(graph: &mut Graph, spec: &Spec, owned: &[Tensor], bytes: &OnnxValue
     let max = graph.number(255.0);
     let pixels = graph.op("Div", &[bytes, &max]);
     let tensors = Tensors::new(network, owned);
-    match (network.norm, network.objective, spec.classifier) {
-        (Norm::Batch, _, _) => by_views(graph, spec, &tensors, &pixels),
-        (Norm::Rms, Objective::Softmax, _) => {
+    match (network.norm, spec.classifier) {
+        (Norm::Batch, _) => by_views(graph, spec, &tensors, &pixels),
+        (Norm::Rms, _) if !network.embeds_labels() => {
             let rows = unlabelled(graph, network, &pixels);
             tensors.by_heads(graph, rows)
         }
-        (Norm::Rms, Objective::Goodness, Classifier::Softmax) => {
+        (Norm::Rms, Classifier::Softmax) => {
             let neutral = vec![network.label_strength / network.classes as f32; network.classes];
             let labelled = with_labels(graph, network, &pixels, &[neutral]);
             tensors.by_heads(graph, labelled)
         }
-        (Norm::Rms, Objective::Goodness, Classifier::Goodness) => {
+        (Norm::Rms, Classifier::Goodness) => {
             let mut labels = vec![vec![0.0; network.classes]; network.classes];
             for (label, row) in labels.iter_mut().enumerate() {
                 row[label] = network.label_strength;

@@ -7,7 +7,7 @@ use ndarray::ArrayView1;
 
 use crate::{
     backbone::{FeaturesError, PHOTO_BATCH, PieceFormat, Round, TEXT_BATCH, Task, TextEncoder},
-    data::Column,
+    data::{Column, Images},
     env::Env,
     ff::{Fidelity, Workers as _},
     model::{
@@ -25,6 +25,8 @@ pub(crate) struct Inference {
     fidelity: Fidelity,
     images: ImageClassifier<Arc<Model>>,
     encoder: Option<Arc<TextEncoder>>,
+    /// The layer whose outputs come with each answer.
+    embedded_layer: Option<usize>,
 }
 
 impl Inference {
@@ -41,7 +43,19 @@ impl Inference {
                 .transpose()?,
             model,
             fidelity,
+            embedded_layer: None,
         })
+    }
+
+    /// Adds the outputs of a layer to the answers. Neither a journal nor a helper has those.
+    pub(crate) fn with_embeddings(self, layer: Option<usize>) -> Self {
+        Self { embedded_layer: layer, ..self }
+    }
+
+    /// A row for each sample, or none if no layer was asked for.
+    pub(super) fn embeddings(&self, samples: &Images, pool: &Pool) -> Vec<Vec<f32>> {
+        let Some(layer) = self.embedded_layer else { return Vec::new() };
+        self.model.embeddings(samples, layer, self.fidelity, pool)
     }
 
     pub(crate) fn model(&self) -> &Model {
@@ -92,24 +106,50 @@ impl Inference {
 
     /// The encoded answers, one after the other.
     pub(crate) fn answer(&self, env: &Env, pool: &Pool, inputs: &[&[u8]]) -> Vec<u8> {
-        let answers =
-            inputs.chunks(self.batch(pool)).flat_map(|batch| self.answer_batch(env, pool, batch));
-        answers.flat_map(|answer| answer.to_bytes(&self.model)).collect()
+        let answers = self.answers(env, pool, inputs);
+        answers.iter().flat_map(|answer| answer.to_bytes(&self.model)).collect()
+    }
+
+    pub(super) fn answers(&self, env: &Env, pool: &Pool, inputs: &[&[u8]]) -> Vec<Answer> {
+        inputs
+            .chunks(self.batch(pool))
+            .flat_map(|batch| self.answer_batch(env, pool, batch))
+            .collect()
     }
 
     fn answer_batch(&self, env: &Env, pool: &Pool, inputs: &[&[u8]]) -> Vec<Answer> {
         if let Some(encoder) = &self.encoder {
-            let found = self.model.text_probabilities(env, encoder, inputs, self.fidelity, pool);
+            let samples = self.model.text_samples(encoder, inputs, self.fidelity, pool);
+            let found = self.model.probabilities_in(env, &samples, pool);
             let predictions =
                 found.rows().into_iter().map(|row| self.model.prediction(row.to_vec()));
-            return predictions
-                .map(|prediction| Answer { prediction, is_inverted: false })
-                .collect();
+            return self.with_samples(
+                predictions.map(|prediction| (prediction, false)),
+                &samples,
+                pool,
+            );
         }
         let (images, inverted): (_, Vec<_>) =
             pool.map(inputs, |input| self.images.split_input(input)).into_iter().unzip();
-        let predictions = self.images.predict(images, pool).into_iter().zip(inverted);
-        predictions.map(|(prediction, is_inverted)| Answer { prediction, is_inverted }).collect()
+        let answered = self.images.answer(images, pool);
+        let predictions = self.images.predictions(&answered, pool).into_iter().zip(inverted);
+        self.with_samples(predictions, &answered.samples, pool)
+    }
+
+    /// The answers for these samples, from their predictions and whether they were inverted.
+    fn with_samples(
+        &self,
+        predictions: impl Iterator<Item = (Prediction, bool)>,
+        samples: &Images,
+        pool: &Pool,
+    ) -> Vec<Answer> {
+        let mut embeddings = self.embeddings(samples, pool).into_iter();
+        let answers = predictions.map(|(prediction, is_inverted)| Answer {
+            prediction,
+            is_inverted,
+            embedding: embeddings.next().unwrap_or_default(),
+        });
+        answers.collect()
     }
 }
 
@@ -148,6 +188,8 @@ pub(crate) struct Answer {
     pub(crate) prediction: Prediction,
     /// Whether the image was inverted to match the training images.
     pub(crate) is_inverted: bool,
+    /// Empty unless it was asked for. The bytes leave it out.
+    pub(crate) embedding: Vec<f32>,
 }
 
 impl Answer {
@@ -190,6 +232,6 @@ impl Answer {
             is_out_of_distribution: flags & UNFAMILIAR != 0,
             ..model.prediction(probabilities)
         };
-        Some(Self { prediction, is_inverted: flags & INVERTED != 0 })
+        Some(Self { prediction, is_inverted: flags & INVERTED != 0, embedding: Vec::new() })
     }
 }

@@ -182,21 +182,22 @@ impl<'a> Session<'a> {
         let model = self.inference.model();
         let inputs = Vec::from_iter(samples.iter().filter_map(Sample::input));
         self.computed.fetch_add(inputs.len(), Relaxed);
-        let computed = self.inference.answer(&self.env, &self.pool, &inputs);
-        let mut rows = computed.chunks(Answer::encoded_len(model));
+        let mut computed = self.inference.answers(&self.env, &self.pool, &inputs).into_iter();
 
         let answers = samples.into_iter().map(|Sample { key, state }| {
             if let State::Answered(answer) = state {
                 return answer;
             }
-            let row = rows.next().unwrap_or_default();
+            let own = computed.next().expect("each input has got an answer");
+            let row = &own.to_bytes(model);
             // What the disk refuses would pile up in memory.
             if let Some(journal) = &self.journal
                 && journal.is_durable()
             {
                 journal.add_own(&key, row);
             }
-            Answer::from_bytes(model, row).expect("each input has got a well-formed answer")
+            let kept = Answer::from_bytes(model, row).expect("the bytes are those of an answer");
+            Answer { embedding: own.embedding, ..kept }
         });
         answers.collect()
     }
@@ -402,13 +403,15 @@ impl<'a> Session<'a> {
         let Some(encoder) = self.inference.encoder() else {
             self.computed.fetch_add(count, Relaxed);
             let answers = model.answer_block(&self.env, block, &self.pool)?;
+            let embeddings = self.inference.embeddings(block.samples(), &self.pool);
             advance(count)?;
-            return Ok(answers);
+            return Ok(RowAnswers { embeddings, ..answers });
         };
 
         let mut notes = block.notes().to_vec();
         let mut samples = self.text_samples(encoder, block, &mut notes)?.into_iter();
         let mut probabilities = Array2::zeros((count, model.spec.network.classes));
+        let mut embeddings = Vec::new();
         for first in (0..count).step_by(self.batch()) {
             let answers = self.answer(samples.by_ref().take(self.batch()).collect());
             for (row, answer) in (first..).zip(&answers) {
@@ -417,8 +420,9 @@ impl<'a> Session<'a> {
                     .assign(&ArrayView1::from(&answer.prediction.probabilities));
             }
             advance(answers.len())?;
+            embeddings.extend(answers.into_iter().map(|answer| answer.embedding));
         }
-        Ok(RowAnswers { probabilities, notes })
+        Ok(RowAnswers { probabilities, notes, embeddings })
     }
 }
 

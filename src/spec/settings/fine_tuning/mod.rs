@@ -100,7 +100,7 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
     let (photos, cues) = if is_federated {
         (FEDERATED_PHOTOS, Cues::default())
     } else {
-        (data.shape().train, given.cues_of(data))
+        (given.limited_shape(data).train, given.cues_of(data))
     };
     let pretrained = tuned_network(given);
     let method = method(pretrained, given);

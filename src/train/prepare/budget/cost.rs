@@ -213,12 +213,12 @@ impl Costs<'_> {
             audit_percent: self.audit_percent,
         };
 
-        if let Some(tuning @ Tuning { network, epochs, storage, .. }) = tuning
+        if let Some(tuning @ Tuning { network, epochs, settings, storage }) = tuning
             && let Some(forward) = forward
             && let Some(tuned) = pretrained_of(network).for_tuning()
         {
             let side = network.frame().side();
-            let seen = train * *epochs as f64;
+            let seen = f64::from(settings.limited_shape(self.images).train) * *epochs as f64;
             let profiled = train.min(OodDetector::MAX_COMPUTED_PHOTOS as f64)
                 * (OodDetector::SIDE as f64 / side as f64).powi(2);
             parts.tuning =

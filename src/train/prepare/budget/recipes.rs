@@ -235,7 +235,7 @@ impl Recipe {
             let side = config.reading.image_size.unwrap_or_else(|| {
                 tuning_side(&settings.for_network(tuned), images.usual_side(), photos)
             });
-            let usual = tuning_epochs(&settings, tuned, photos, side);
+            let usual = tuning_epochs(&settings, tuned, settings.limited_shape(images).train, side);
             if multiple > 1 {
                 // Only LoRA is measured.
                 if !tuned.uses_lora() || settings.epochs.is_some() {

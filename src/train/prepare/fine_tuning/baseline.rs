@@ -272,7 +272,7 @@ fn flawless_photos(env: &Env, quick: &Run, pool: &Pool) -> Result<Option<usize>,
 
 /// The photos that compare the two models; `None` if the tuning is too small to hold any out.
 pub(super) fn validation_fold(tuning: &Spec, features: &Data, is_averaged: bool) -> Option<Fold> {
-    held_out_fold(features, is_averaged).filter(|fold| {
+    held_out_fold(tuning, features, is_averaged).filter(|fold| {
         let network = with_validation(tuning.clone(), fold.held_out.len()).network;
         fold.learnt.len() >= network.batch_size && network.check().is_ok()
     })
@@ -308,10 +308,14 @@ fn enough_photos(photos: usize, classes: usize, is_averaged: bool) -> usize {
 }
 
 /// The validation photos. Those that belong together stay on one side, unless such groups are too large or too few for that.
-pub(super) fn held_out_fold(data: &Data, is_averaged: bool) -> Option<Fold> {
+pub(super) fn held_out_fold(tuning: &Spec, data: &Data, is_averaged: bool) -> Option<Fold> {
     let labels = data.train_split().labels();
     let foldable = data.foldable_count();
-    let enough = enough_photos(foldable, data.shape().classes, is_averaged);
+    let mut enough = enough_photos(foldable, data.shape().classes, is_averaged);
+    if let Some(limit) = tuning.named_settings().limit {
+        // Validation takes steps of the run, whose length follows the limit.
+        enough = enough.min((limit as usize).div_ceil(FOLDS).max(1));
+    }
     let count = FOLDS.max(foldable / enough);
     let wanted = foldable.div_ceil(count);
     let sizes = class_sizes(labels.iter().copied());
@@ -343,6 +347,17 @@ mod tests {
             [300, 1000, 2000, 300]
         );
         assert_eq!(enough_photos(20_000, 10, false), 300);
+    }
+
+    #[test]
+    fn a_limit_shrinks_the_validation_with_the_run() {
+        let data = Data::open("digits:2000+10").unwrap();
+        for limit in [160, 2000] {
+            let spec = Spec::builder().limit(limit).build(&data).unwrap();
+            let held_out = held_out_fold(&spec, &data, true).unwrap().held_out.len() as u32;
+            // Each class is dealt by itself, so a fold is only about an eighth.
+            assert!((limit / 10..=limit / 7).contains(&held_out), "{held_out} for {limit}");
+        }
     }
 
     #[test]

@@ -156,7 +156,7 @@ fn quick_file(
     watch: &StageWatch<'_>,
 ) -> Result<Bytes, TrialError> {
     let baseline = tuning.spec.baseline().ok_or(TrialError::Failed)?;
-    let fold = held_out_fold(&quick.data, baseline.is_averaged)
+    let fold = held_out_fold(&tuning.spec, &quick.data, baseline.is_averaged)
         .filter(|fold| fold.held_out == baseline.held_out)
         .ok_or(TrialError::Failed)?;
 
