@@ -206,6 +206,8 @@ def scores(images, network, tensors):
         shape = [int(n) for n in str(network["layers"][0]).split("x")]
         x = x.reshape(len(x), *(shape if len(shape) == 3 else (shape[0], 1, 1)))
         seen = views(x, network.get("views", 1))
+        if network.get("contrast_normalization", False):
+            seen = [it - it.mean(axis=(1, 2, 3), keepdims=True) for it in seen]
         logits = np.mean([by_maps(prepared(it), network, get) for it in seen], axis=0)
         return logits, logits
     if network["objective"] == "softmax":
