@@ -131,7 +131,7 @@ fn peers_get_features_to_train_and_the_backbone_only_to_predict() {
     assert_eq!(code, 0, "{err}");
     let alone = events(&out).into_iter().rfind(|event| event["event"] == "done").unwrap();
 
-    let mut first = Node::start(on(
+    let mut first = Node::start_paused(on(
         folder,
         "first",
         &[&["join", "--no-mdns", "--name=pets"], &spec[..]].concat(),
@@ -151,6 +151,7 @@ fn peers_get_features_to_train_and_the_backbone_only_to_predict() {
         12 * (960 + 1),
         "a label and the features of each photo"
     );
+    first.signal("-USR2");
     assert_eq!(second.wait("done")["model"], alone["model"]);
     assert_eq!(second.end(), 0);
     assert!(size_of(&folder.join("second")) < 16_000, "less than two photos");

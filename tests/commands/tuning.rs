@@ -31,7 +31,7 @@ fn machines_that_own_stages_give_the_model_of_one_and_it_can_be_tuned_further() 
     assert!(err.contains("on these test photos"), "the quick model is compared: {err}");
     let model = &alone.last().unwrap()["model"];
 
-    let mut first = Node::start(on(
+    let mut first = Node::start_paused(on(
         folder,
         "first",
         &[&["join", "--no-mdns", "--name=pets"], &spec[..]].concat(),
@@ -42,6 +42,7 @@ fn machines_that_own_stages_give_the_model_of_one_and_it_can_be_tuned_further() 
     let flags = ["join", "--json", "--no-mdns", "--run=pets", "--exit-when-done"];
     let mut second = Node::start(on(folder, "second", &flags));
     assert_eq!(second.wait("fetching")["of"], 12 * (3 * 32 * 32 + 1), "the reduced photos");
+    first.signal("-USR2");
     assert!(second.wait("contribution")["share"].is_number());
     assert_eq!(second.wait("done")["model"], *model);
     drop((first, second));

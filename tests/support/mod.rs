@@ -150,6 +150,21 @@ impl Node {
         Self { child, lines, seen: VecDeque::new() }
     }
 
+    /// Starts a node that is paused before its first step, so that a short run cannot end before a helper has come.
+    pub(crate) fn start_paused(mut command: Command) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let pipe = folder.path().join("spec");
+        assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+        command.arg("--spec").arg(&pipe);
+        let node = Self::start(command);
+
+        // The signal comes while the node reads its empty spec file.
+        let mut pause = Command::new("sh");
+        pause.args(["-c", "kill -USR1 $0 >\"$1\"", &node.child.id().to_string()]).arg(&pipe);
+        assert_eq!(said(pause).code, 0);
+        node
+    }
+
     /// Waits for a matching event, and discards earlier ones.
     pub(crate) fn wait_for(&mut self, what: &str, mut is_it: impl FnMut(&Value) -> bool) -> Value {
         let until = Instant::now() + BOUND;
