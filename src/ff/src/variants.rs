@@ -1,6 +1,6 @@
 //! The variants of Forward-Forward: what a layer's goodness is, what negative samples are, and the loss that tells them apart.
 //!
-//! Rule: a variant is a named value with its formulas here, and nowhere else. A closure could not be part of a spec.
+//! Rule: a variant is a named value, and the formulas of each goodness and loss stand only here. A closure could not be part of a spec.
 
 use serde::{Deserialize, Serialize};
 

@@ -19,7 +19,7 @@ use crate::{
 ///
 /// On held-out MNIST images, 2 to 8 passes were equally good, and 24 or 80 were worse.
 const BLURS: usize = 4;
-const BLURRED_PIXELS: usize = 28 * 28;
+const REFERENCE_PIXELS: usize = 28 * 28;
 
 /// Larger images get more passes, up to this many.
 const MAX_BLURS: usize = 128;
@@ -48,7 +48,7 @@ pub(crate) fn with_hybrids(spec: &NetworkSpec, step: u64, images: &Array2<f32>) 
             }
         }
 
-        // Otherwise its length would give it away.
+        // Without normalisation, a layer could tell a hybrid from an image by its norm alone.
         if !spec.standardized {
             let scale = inverse_rms(sum_squares(hybrid), values);
             for pixel in hybrid {
@@ -64,7 +64,7 @@ fn mask(noise: &[u8], width: usize) -> Vec<i16> {
     let mut field =
         Vec::from_iter(noise.iter().map(|byte| if byte % 2 == 0 { AMPLITUDE } else { -AMPLITUDE }));
     let mut neighbours = field.clone();
-    for _ in 0..(BLURS * field.len()).div_ceil(BLURRED_PIXELS).min(MAX_BLURS) {
+    for _ in 0..(BLURS * field.len()).div_ceil(REFERENCE_PIXELS).min(MAX_BLURS) {
         for distance in [1, width] {
             let (first, rest) = field.split_at(distance);
             neighbours[..rest.len()].copy_from_slice(rest);

@@ -26,7 +26,7 @@ use crate::spec::{NetworkSpec, Objective, Precision, Shard};
 use crate::target::Truth;
 
 /// The rows of all passes of a step; `None` for images whose label slots are still to be filled.
-fn unlabelled<'a>(
+fn rows_of_all_passes<'a>(
     spec: &NetworkSpec,
     step: u64,
     input: &LayerInput<'a>,
@@ -53,7 +53,7 @@ impl ShardState {
         let cx = &mut Context { spec, shard, buffers, workers };
         let batch = input.labels.len();
         let below = input.lower_logits(spec);
-        if let Some(inputs) = unlabelled(spec, self.step, input) {
+        if let Some(inputs) = rows_of_all_passes(spec, self.step, input) {
             return self.train_on(cx, &inputs, &below, input.truth());
         }
 
@@ -112,7 +112,7 @@ impl ShardState {
     ) -> Activations {
         let cx = &mut Context { spec, shard, buffers, workers };
         let below = input.lower_logits(spec);
-        if let Some(inputs) = unlabelled(spec, step, input) {
+        if let Some(inputs) = rows_of_all_passes(spec, step, input) {
             return self.forward_on(cx, step, &inputs, &below);
         }
         self.multiply_labelled(cx, input);
