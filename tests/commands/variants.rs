@@ -70,7 +70,6 @@ fn hybrids_and_goodness_heads_learn_and_are_verified() {
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn three_nodes_with_a_kill_train_each_variant_as_one_does() {
-    // Each run lasts long enough for the doomed node to get work.
     for variant in [
         "--layers=784,64,64,64 --epochs=120 --goodness=activities --threshold=0.5",
         "--layers=784,64,64,64 --epochs=120 --loss=symba --negatives=adaptive",

@@ -1,6 +1,6 @@
 //! Tuning a DINOv2 with random weights. `tests/python` has real weights, and checks that tuning wins.
 
-use std::{fs, path::Path};
+use std::{fs, path::Path, process::Command};
 
 use ffp2p::ff::{Key, Pretrained, Purpose};
 use safetensors::{Dtype, tensor::TensorView};
@@ -54,8 +54,12 @@ pub(crate) fn last(outcome: &Outcome, name: &str) -> Value {
 }
 
 pub(super) fn join(folder: &Path, machine: &str, flags: &str) -> Node {
+    Node::start(join_command(folder, machine, flags))
+}
+
+pub(super) fn join_command(folder: &Path, machine: &str, flags: &str) -> Command {
     let line = format!("join --no-mdns --threads=1 {flags}");
-    Node::start(on(folder, machine, &Vec::from_iter(line.split(' '))))
+    on(folder, machine, &Vec::from_iter(line.split(' ')))
 }
 
 #[test]
