@@ -1,6 +1,11 @@
 //! Merges the events of several nodes: duplicates are dropped, and the furthest progress wins.
 
-use std::{collections::BTreeSet, io::Write, path::Path, time::Instant};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io::Write,
+    path::Path,
+    time::Instant,
+};
 
 use crate::{
     app::{
@@ -80,6 +85,8 @@ impl RecentKeys {
 pub(super) struct EventMerger {
     sink: Box<dyn EventSink>,
     seen: RecentKeys,
+    /// The peer id and the name of each node that is ready, by its number.
+    nodes: BTreeMap<usize, (String, String)>,
     started: Instant,
     shards: Vec<u64>,
     rate: StepRate,
@@ -105,6 +112,7 @@ impl EventMerger {
         Self {
             sink,
             seen: RecentKeys::default(),
+            nodes: BTreeMap::new(),
             started: Instant::now(),
             shards: Vec::new(),
             rate: StepRate::start(),
@@ -121,8 +129,23 @@ impl EventMerger {
         }
     }
 
+    /// Shows an event of the node with this number.
+    pub(super) fn show_from(&mut self, number: usize, event: Event) {
+        if let Event::Ready { peer, name, .. } = &event {
+            self.nodes.insert(number, (peer.clone(), name.clone()));
+        }
+        self.show(event);
+    }
+
+    /// Shows that the node with this number has left. Its siblings may end before they hear its goodbye.
+    pub(super) fn show_left(&mut self, number: usize) {
+        if let Some((peer, name)) = self.nodes.remove(&number) {
+            self.show(Event::Peer { peer, name, state: "left".to_owned() });
+        }
+    }
+
     #[expect(clippy::wildcard_enum_match_arm, reason = "other events are compared as JSON")]
-    pub(super) fn show(&mut self, mut event: Event) {
+    fn show(&mut self, mut event: Event) {
         clear_own(&mut event);
         if let Event::Takeover { shards, places, terms, .. } = &mut event {
             self.keep_new(shards, places, terms);
@@ -319,6 +342,37 @@ mod tests {
         }
         let expected = ["joined", "silent", "joined", "silent"].map(|state| event(state).to_json());
         assert!(shown.try_iter().eq(expected));
+    }
+
+    #[test]
+    fn a_node_that_ends_is_shown_once_to_have_left() {
+        let (sender, shown) = std::sync::mpsc::sync_channel(8);
+        let sink = move |event: &Event| sender.send(event.to_json()).unwrap();
+        let mut merged = EventMerger::new(Box::new(sink), None);
+        for (number, peer) in ["a", "b"].into_iter().enumerate() {
+            let ready = serde_json::json!({
+                "event": "ready", "peer": peer, "name": format!("host-{peer}"), "run": "",
+                "listen": [], "shards": [], "steps": 1, "chapter_steps": 1,
+            });
+            merged.show_from(number, serde_json::from_value(ready).unwrap());
+        }
+        assert_eq!(shown.try_iter().count(), 2);
+        let left = |peer: &str| Event::Peer {
+            peer: peer.into(),
+            name: format!("host-{peer}"),
+            state: "left".into(),
+        };
+
+        // A sibling's report may come after the end of a node, or before it.
+        merged.show_left(0);
+        assert!(shown.try_iter().eq([left("a").to_json()]));
+        merged.show_from(1, left("a"));
+        merged.show_from(2, left("b"));
+        merged.show_left(1);
+        assert!(shown.try_iter().eq([left("b").to_json()]));
+
+        merged.show_left(2);
+        assert_eq!(shown.try_iter().count(), 0, "it was never ready");
     }
 
     #[test]

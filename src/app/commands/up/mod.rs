@@ -214,11 +214,14 @@ async fn watch(
             }
         };
         match output {
-            Some(Output::Event(event)) => merged.show(*event),
+            Some(Output::Event(number, event)) => merged.show_from(number, *event),
             Some(Output::Note(note)) => merged.note(note),
             Some(Output::Line(line)) => merged.forward_stderr(line),
             Some(Output::Ended(number)) => {
                 running -= 1;
+                if running > 0 {
+                    merged.show_left(number);
+                }
                 let end = nodes.end(number);
                 let code = end.and_then(|end| end.code());
                 if code == Some(CommandError::Interrupted.exit_code().into()) {

@@ -25,7 +25,8 @@ use crate::{
 const QUEUE_CAPACITY: usize = 1024;
 
 pub(super) enum Output {
-    Event(Box<Event>),
+    /// An event of the node with this number.
+    Event(usize, Box<Event>),
     Note(Note),
     /// A line of a node's standard error.
     Line(String),
@@ -58,7 +59,7 @@ impl Nodes {
                 command(launch, number)?,
                 move |stderr| forward(stderr, &lines, |line| Some(Output::Line(line))),
                 move |stdout, errors| {
-                    forward(stdout, &events, parse_event);
+                    forward(stdout, &events, |line| parse_event(number, &line));
                     if errors.join().is_ok() {
                         // Fails only during shutdown.
                         let _ = events.blocking_send(Output::Ended(number));
@@ -111,13 +112,13 @@ impl Nodes {
     }
 }
 
-fn parse_event(line: String) -> Option<Output> {
-    let event = serde_json::from_str(&line).ok()?;
+fn parse_event(number: usize, line: &str) -> Option<Output> {
+    let event = serde_json::from_str(line).ok()?;
     if matches!(event, Event::Note { .. }) {
         // The event has no room for the headlines.
-        return serde_json::from_str(&line).ok().map(Output::Note);
+        return serde_json::from_str(line).ok().map(Output::Note);
     }
-    Some(Output::Event(Box::new(event)))
+    Some(Output::Event(number, Box::new(event)))
 }
 
 fn cannot_start(error: std::io::Error) -> CommandError {
@@ -173,7 +174,11 @@ fn command(launch: &Launch<'_>, number: usize) -> Result<Command, CommandError> 
 }
 
 /// Parses each line and queues it, until the stream or the queue closes.
-fn forward(stream: impl Read, queue: &mpsc::Sender<Output>, parse: fn(String) -> Option<Output>) {
+fn forward(
+    stream: impl Read,
+    queue: &mpsc::Sender<Output>,
+    parse: impl Fn(String) -> Option<Output>,
+) {
     for output in BufReader::new(stream).lines().map_while(Result::ok).filter_map(parse) {
         if queue.blocking_send(output).is_err() {
             return;
