@@ -276,14 +276,8 @@ fn the_kept_run_goes_on_after_a_power_cut() {
 fn a_machine_that_fetches_while_the_run_completes_gets_the_model() {
     let machines = Machines::on_this_host();
     let data = files(&machines.folder("files"));
-    let pipe = format!("{}/pipe", machines.place.path().display());
-    assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
-    let mut first = machines
-        .join(0, &[&data, "--layers=784,8", "--epochs=10", "--exit-when-done", "--spec", &pipe]);
-    // It is paused while it reads its empty spec file, and so before its first step.
-    let mut pause = Command::new("sh");
-    pause.args(["-c", "kill -USR1 $0 >\"$1\"", &first.child.id().to_string(), &pipe]);
-    assert_eq!(said(pause).code, 0);
+    let words = [&data, "--layers=784,8", "--epochs=10", "--exit-when-done"];
+    let mut first = Node::start_paused(machines.join_command(0, &words));
     first.wait("ready");
     let mut late = machines.join(1, &["--wait", "--limit-mbit=2", "--exit-when-done"]);
     late.wait("fetching");

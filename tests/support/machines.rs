@@ -68,12 +68,16 @@ impl Machines {
     }
 
     pub(crate) fn join(&self, number: usize, words: &[&str]) -> Node {
+        Node::start(self.join_command(number, words))
+    }
+
+    pub(crate) fn join_command(&self, number: usize, words: &[&str]) -> Command {
         let own = ["join", "--json", "--threads=1"];
         let mut command = self.command(number, &[&own, words].concat());
         // Machines remember the addresses of their peers, and another test's node would soon take the usual port.
         if self.lan.is_none() && !words.iter().any(|word| word.starts_with("--listen")) {
             command.arg("--listen=127.0.0.1:0");
         }
-        Node::start(command)
+        command
     }
 }
