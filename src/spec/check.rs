@@ -77,8 +77,8 @@ impl SpecBuilder {
         Ok(())
     }
 
-    /// The settings that vary Forward-Forward, and whether each is given.
-    fn variant_settings(&self) -> [(&'static str, bool); 6] {
+    /// The settings that vary Forward-Forward, and whether each is given. [`Self::given_variant`] relies on their order.
+    pub(super) fn variant_settings(&self) -> [(&'static str, bool); 6] {
         [
             ("goodness", self.goodness.is_some()),
             ("loss", self.loss.is_some()),

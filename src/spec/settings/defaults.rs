@@ -116,13 +116,8 @@ impl SpecBuilder {
 
     /// Which settings of the goodness objective's variants are given, in the order of [`Contrast`]'s fields.
     pub(crate) fn given_variant(&self) -> [bool; 5] {
-        [
-            self.goodness.is_some(),
-            self.loss.is_some(),
-            self.threshold.is_some(),
-            self.goodness_scale.is_some(),
-            self.negative_data.is_some(),
-        ]
+        let [given @ .., _goodness_head] = self.variant_settings().map(|(_, is_set)| is_set);
+        given
     }
 
     /// Federated peers must agree on a spec, so their numbers of samples do not cap the default.
