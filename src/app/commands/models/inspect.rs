@@ -9,7 +9,7 @@ use crate::{
     app::{
         cli::InspectArgs,
         commands::shared::{
-            checks::{check_writable, load_model},
+            checks::{check_new_file, check_writable, load_model},
             error::CommandError,
         },
         view::{layout, line, remark},
@@ -48,17 +48,12 @@ pub(crate) fn run(args: InspectArgs) -> Result<(), CommandError> {
 }
 
 fn draw_weights(model: &Model, file: &Path, picture: &Path) -> Result<(), CommandError> {
-    let refusal =
-        |reason| CommandError::Usage(format!("--weights {}: {reason}", shown_path(picture)));
-    if !picture.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("png"))
-        || output_file::is_same(file, picture)
-    {
-        return Err(refusal("name a new .png file"));
-    }
+    check_new_file("--weights", picture, "png", [file])?;
     let Some(tiles) = WeightTiles::new(model) else {
-        return Err(refusal(
-            "its first layer has learnt no weights on pixels; export the model as .npz to see its numbers",
-        ));
+        return Err(CommandError::Usage(format!(
+            "--weights {}: its first layer has learnt no weights on pixels; export the model as .npz to see its numbers",
+            shown_path(picture)
+        )));
     };
     check_writable("--weights", picture)?;
 

@@ -13,7 +13,10 @@ use ffp2p_files::{atomic_file::folder_of, output_file};
 use crate::{
     app::{
         cli::PredictArgs,
-        commands::shared::{checks::check_writable, error::CommandError},
+        commands::shared::{
+            checks::{check_new_file, check_writable},
+            error::CommandError,
+        },
         view,
     },
     model::npy_header,
@@ -35,12 +38,7 @@ impl Embeddings {
     /// Checks the flags; `None` without `--embeddings`.
     pub(super) fn begin(spec: &Spec, args: &PredictArgs) -> Result<Option<Self>, CommandError> {
         let Some(path) = &args.embeddings else { return Ok(None) };
-        let is_read =
-            args.files.iter().chain([&args.model]).any(|file| output_file::is_same(file, path));
-        if is_read || !path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("npy")) {
-            let path = shown_path(path);
-            return Err(CommandError::Usage(format!("--embeddings {path}: name a new .npy file")));
-        }
+        check_new_file("--embeddings", path, "npy", args.files.iter().chain([&args.model]))?;
         check_writable("--embeddings", path)?;
 
         let last = spec.network.top_shard().layer;

@@ -37,6 +37,21 @@ pub(crate) fn check_ending(out: &Path) -> Result<(), CommandError> {
         .map_err(|reason| CommandError::Usage(format!("--out {}: {reason}", shown_path(out))))
 }
 
+/// Refuses an output file that lacks this ending, or is one of the command's `inputs`.
+pub(crate) fn check_new_file(
+    flag: &str,
+    path: &Path,
+    ending: &str,
+    inputs: impl IntoIterator<Item = impl AsRef<Path>>,
+) -> Result<(), CommandError> {
+    let has_ending = path.extension().is_some_and(|own| own.eq_ignore_ascii_case(ending));
+    if !has_ending || inputs.into_iter().any(|input| output_file::is_same(input.as_ref(), path)) {
+        let path = shown_path(path);
+        return Err(CommandError::Usage(format!("{flag} {path}: name a new .{ending} file")));
+    }
+    Ok(())
+}
+
 /// Refuses an output file that cannot be written.
 pub(crate) fn check_writable(flag: &str, path: &Path) -> Result<(), CommandError> {
     output_file::check(path, 0).map_err(|error| {
