@@ -85,6 +85,8 @@ pub(crate) fn score<L: Layers>(
     let ensemble = comparison.and_then(|found| Some((found, recorded_for_test(env, spec)?)));
 
     let are_ranked = quick.is_none();
+    // Layers without a goodness draw no curve. Their dead units only explain the last score.
+    let observes = is_last || learns_goodness(&spec.network);
     let mut activity = Vec::new();
     match quick {
         Some(all) => {
@@ -95,14 +97,12 @@ pub(crate) fn score<L: Layers>(
         None => {
             for samples in samples.chunks(block_size(&spec.network)) {
                 let pixels = data.test_batch(samples, workers.count());
-                let truth = Vec::from_iter(samples.iter().map(|sample| labels[*sample as usize]));
-                let answers = &mut ff::answer_and_observe(
-                    &mut layers,
-                    &pixels,
-                    &truth,
-                    &mut activity,
-                    workers,
-                )?;
+                let answers = &mut if observes {
+                    let truth = Vec::from_iter(samples.iter().map(|at| labels[*at as usize]));
+                    ff::answer_and_observe(&mut layers, &pixels, &truth, &mut activity, workers)?
+                } else {
+                    ff::answer(&mut layers, &pixels, true, workers)?
+                };
                 if let Some((comparison, quick)) = &ensemble {
                     answers.softmax /= comparison.temperature();
                     mix_into(
@@ -129,13 +129,12 @@ pub(crate) fn score<L: Layers>(
     Ok((score, events))
 }
 
-fn goodness_event(spec: &Spec, epoch: u64, activity: &[LayerActivity]) -> Option<Event> {
-    // Layers without a goodness draw no curve. Their dead units only explain the last score.
-    let has_goodness = activity.first()?.goodness().is_some();
-    if !has_goodness && epoch < spec.epochs {
-        return None;
-    }
+fn learns_goodness(spec: &NetworkSpec) -> bool {
+    spec.objective == Objective::Goodness || spec.layers.contrast().goodness_head
+}
 
+fn goodness_event(spec: &Spec, epoch: u64, activity: &[LayerActivity]) -> Option<Event> {
+    let has_goodness = activity.first()?.goodness().is_some();
     let layers = activity.iter().map(|layer| {
         // JSON has no word for a goodness that has overflowed.
         let goodness = layer.goodness().filter(|both| both.iter().all(|side| side.is_finite()));
