@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 
 pub(crate) use crate::data::Cancelled;
 use crate::{
-    data::BackboneId,
+    data::{BackboneId, Data},
     ff::{FrozenNetwork, Tuning},
     system::{
         control::{CONTROL_POLL, JobControl},
@@ -46,6 +46,8 @@ pub(crate) struct Env {
     job_caches: Arc<Mutex<Vec<PathBuf>>>,
     #[cfg(feature = "net")]
     requests: RunRequests,
+    /// The data sets that were read last, by what was asked for. `None` unless many runs are prepared in a row.
+    recent_data: Option<Arc<Recent<String, Data>>>,
     control: JobControl,
     /// A command handles signals itself, so its preparation does not follow the control.
     is_interruptible: bool,
@@ -90,6 +92,15 @@ impl Env {
     /// A copy for a run, which looks at its control between steps, where it can save its work.
     pub(crate) fn uninterruptible(&self) -> Self {
         Self { is_interruptible: false, ..self.clone() }
+    }
+
+    /// A copy that reads a file only once for several runs.
+    pub(crate) fn remembering_data(&self) -> Self {
+        Self { recent_data: Some(Arc::default()), ..self.clone() }
+    }
+
+    pub(crate) fn recent_data(&self) -> Option<&Recent<String, Data>> {
+        self.recent_data.as_deref()
     }
 
     /// Applies a command's `--threads`. Only the first call counts.
@@ -203,6 +214,12 @@ pub(crate) struct VerifiedFile {
 
 /// The values that were used last.
 pub(crate) struct Recent<K, V: ?Sized>(Mutex<Vec<(K, Arc<V>)>>);
+
+impl<K, V: ?Sized> std::fmt::Debug for Recent<K, V> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Recent").finish_non_exhaustive()
+    }
+}
 
 impl<K, V: ?Sized> Default for Recent<K, V> {
     fn default() -> Self {

@@ -11,6 +11,7 @@
 //!
 //! - [`Job`] makes a model of files, alone or with other machines. [`Spec::builder`] has its settings, and a
 //!   [`JobControl`] pauses or cancels it.
+//! - [`Sweep`] trains a job with many settings, and compares the runs.
 //! - [`Lan`] finds, joins and exports the runs on the network.
 //! - [`Event`] is what happens meanwhile, and [`Model`] the result.
 //! - For samples in memory, there are [`data::Data`] and [`train::train`].
@@ -91,7 +92,7 @@ pub use ffp2p_ff as ff;
 pub use ffp2p_net as net;
 pub use ffp2p_proto as proto;
 #[cfg(feature = "net")]
-pub use job::{Job, JobError};
+pub use job::{Job, JobError, Sweep};
 pub use model::Model;
 pub use ndarray;
 #[cfg(feature = "net")]

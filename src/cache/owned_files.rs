@@ -176,6 +176,21 @@ pub(crate) fn run_in_store(name: &str, _: &Path) -> Option<Kind> {
     }
 }
 
+/// The folder of all sweeps: those of this machine's user, and those of others.
+#[cfg(feature = "cli")]
+pub(crate) fn sweeps(name: &str, _: &Path) -> Option<Kind> {
+    let each = |name: &str, _: &Path| is_hex(name, SHORT_HASH).then_some(Kind::Folder(sweep));
+    matches!(name, "asked" | "helped").then_some(Kind::Folder(each))
+}
+
+/// The folder of one sweep. A helper's has a store for each run.
+pub(crate) fn sweep(name: &str, _: &Path) -> Option<Kind> {
+    match name {
+        "plan.json" | "results.json" | "needs-secret" | "needs-allow-list" => Some(Kind::File),
+        _ => is_hex(name, SHORT_HASH).then_some(Kind::Folder(store)),
+    }
+}
+
 /// The folder of the catalogue of runs.
 #[cfg(feature = "cli")]
 pub(crate) fn catalogue(name: &str, _: &Path) -> Option<Kind> {

@@ -2,6 +2,7 @@
 //!
 //! Rule: scripts rely on these names and meanings. Events and fields may be added, but none may change.
 
+mod comparison;
 pub(crate) mod log_file;
 mod note;
 pub(crate) mod notes;
@@ -23,6 +24,8 @@ use crate::{
 };
 use parts::is_false;
 
+pub use comparison::{ComparedGroup, ComparedRun, Comparison};
+pub(crate) use comparison::{score_in_words, settings_in_words};
 pub(crate) use note::{Headline, Topic};
 #[doc(hidden)]
 pub use note::{Note, NoteKind};
@@ -454,6 +457,10 @@ pub enum Event {
         /// For a number, the true and the predicted value of up to 500 test samples.
         points: Vec<[f64; 2]>,
     },
+    /// A run of a sweep has changed its state or its machines.
+    SweepRun(Box<ComparedRun>),
+    /// A sweep is complete; again if an audit then changes it. `compare` prints it too, and so does `status` for a sweep.
+    Comparison(Box<Comparison>),
 }
 
 impl Event {

@@ -85,6 +85,7 @@ fn the_events_page_is_current() {
     let sources = [
         include_str!("mod.rs"),
         include_str!("parts.rs"),
+        include_str!("comparison.rs"),
         include_str!("reports.rs"),
         include_str!("report_parts.rs"),
     ];

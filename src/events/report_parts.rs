@@ -284,3 +284,12 @@ pub(crate) struct Download {
     /// Its size, to a megabyte; null if only the hub knows it.
     pub(crate) bytes: Option<u64>,
 }
+
+/// A run that a sweep would train.
+#[derive(Debug, Serialize)]
+pub(crate) struct PlannedSettings {
+    /// The values of the settings that vary, by flag.
+    pub(crate) settings: BTreeMap<String, String>,
+    /// Its expected time on this machine alone, or null.
+    pub(crate) seconds: Option<f64>,
+}

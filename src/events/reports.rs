@@ -9,7 +9,8 @@ use super::{
     parts::{ConfusedPair, JobState},
     report_parts::{
         BatchCost, CachedData, DataStatus, DryRun, Finding, Interface, Met, Multicast,
-        NewcomerSpeed, PeerStatus, PhaseCost, Remedy, RunFacts, ShardStatus, Stall, Trainer, Tried,
+        NewcomerSpeed, PeerStatus, PhaseCost, PlannedSettings, Remedy, RunFacts, ShardStatus,
+        Stall, Trainer, Tried,
     },
 };
 use crate::{
@@ -23,6 +24,24 @@ use crate::{
 pub(crate) enum Report {
     /// Of `train`, `join` and `up` with `--dry-run`, which print no other event.
     DryRun(DryRun),
+    /// Of `sweep --dry-run`.
+    SweepDryRun {
+        /// Its runs.
+        runs: Vec<PlannedSettings>,
+        /// Their expected time on this machine alone, or null.
+        seconds: Option<f64>,
+    },
+    /// Of `runs`: a sweep on the network.
+    Sweep {
+        /// Its id.
+        sweep: String,
+        /// Its name.
+        name: Option<String>,
+        /// The percentage of its runs that have ended.
+        percent: Option<u64>,
+        /// Number of workers.
+        peers: u16,
+    },
     /// Of `runs`: a run on the network. What its peers do not say is null.
     Run {
         /// The run id.

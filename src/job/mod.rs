@@ -3,6 +3,8 @@
 //! Rule: the commands, the page and programs all start their runs here, so equal settings give one model.
 
 mod alone;
+#[cfg(feature = "cli")]
+mod kept_comparison;
 mod networks;
 mod options;
 mod preparation;
@@ -10,17 +12,23 @@ mod run;
 #[cfg(feature = "cli")]
 pub(crate) mod session;
 mod shared;
+mod sweep;
 
 use crate::{
     node::{JoinError, NodeError},
     train::TrainError,
 };
 
+#[cfg(feature = "cli")]
+pub(crate) use kept_comparison::compare_kept;
 pub use options::Job;
 #[cfg(feature = "cli")]
 pub(crate) use preparation::check_out_room;
 pub(crate) use preparation::{Mode, PreparedJob, check_out, invite_helpers};
 pub(crate) use run::prepare_with_best_weights;
+pub use sweep::Sweep;
+#[cfg(feature = "cli")]
+pub(crate) use sweep::{NO_TEST_SAMPLES, Venue, of_run};
 
 /// Why a [`Job`] gave no model. Messages name the flags of the program.
 ///

@@ -11,6 +11,8 @@ mod provenance;
 pub(crate) mod report;
 mod results;
 mod scoring;
+#[cfg(feature = "net")]
+mod split_score;
 mod trained_network;
 mod tuning;
 
@@ -31,6 +33,10 @@ pub use results::{Judgement, Mistake};
 pub(crate) use results::{LISTED_PAIRS, Results, WrongAnswer};
 pub use scoring::other_correct;
 pub(crate) use scoring::{baseline_metrics, eval_event, score, scored_samples, shares_last_score};
+#[cfg(feature = "net")]
+pub(crate) use split_score::{
+    SplitScore, TestParts, VALIDATION_PARTS, from_millionths, main_score, metric_of,
+};
 pub use trained_network::Model;
 pub(crate) use trained_network::Stored;
 pub(crate) use trained_network::model_size;

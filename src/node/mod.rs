@@ -19,6 +19,7 @@ mod quick_fit;
 mod reporting;
 mod sharing;
 mod shell;
+pub(crate) mod sweep;
 mod trainer;
 mod types;
 
@@ -32,7 +33,7 @@ pub(crate) use peers::{
     announcement::Announcement,
     departure::{Departure, Dismissal, Finished, Fits, Move, OwnState},
 };
-pub(crate) use reporting::{Names, time_shares};
+pub(crate) use reporting::{Names, time_shares, warning as open_network_warning};
 pub(crate) use sharing::Arrival;
 pub(crate) use shell::input_of;
 pub use types::{Control, Ending, Settings};

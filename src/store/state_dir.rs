@@ -167,7 +167,7 @@ impl StateDir {
         self.folder_of(&spec.run_id().to_string())
     }
 
-    pub(super) fn folder_of(&self, run: &str) -> PathBuf {
+    pub(crate) fn folder_of(&self, run: &str) -> PathBuf {
         self.0.join(run.chars().take(NAME).collect::<String>())
     }
 

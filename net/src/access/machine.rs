@@ -23,6 +23,7 @@ pub(crate) const SIGNATURE: usize = 64;
 
 /// Domain separator, and the first bytes of a certificate.
 pub(crate) const DOMAIN: &[u8; 8] = b"ffp2p-m1";
+const RESULT_DOMAIN: &[u8] = b"ffp2p-s1";
 
 /// Bytes of a certificate.
 pub(crate) const CERTIFICATE: usize = DOMAIN.len() + ID + SIGNATURE;
@@ -71,6 +72,12 @@ impl Machine {
         self.0.sign(statement)
     }
 
+    /// Signs the result of a run in a sweep.
+    #[doc(hidden)]
+    pub fn sign_result(&self, result: &[u8]) -> Vec<u8> {
+        self.sign(&[RESULT_DOMAIN, result].concat())
+    }
+
     /// Signs a certificate that `node` runs on this machine.
     pub(crate) fn certify(&self, node: &PeerId) -> [u8; CERTIFICATE] {
         self.certify_bytes(&node.to_bytes())
@@ -99,6 +106,12 @@ impl MachineId {
     pub(crate) fn has_signed(self, statement: &[u8], signature: &[u8]) -> bool {
         ed25519::PublicKey::try_from_bytes(&self.0)
             .is_ok_and(|key| key.verify(statement, signature))
+    }
+
+    /// Whether this machine has made the signature with [`Machine::sign_result`].
+    #[doc(hidden)]
+    pub fn has_signed_result(self, result: &[u8], signature: &[u8]) -> bool {
+        self.has_signed(&[RESULT_DOMAIN, result].concat(), signature)
     }
 
     /// The machine that made this [`Machine::certificate`]; `None` unless it was made for `node`.

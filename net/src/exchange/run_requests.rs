@@ -62,6 +62,8 @@ struct Table {
     order: VecDeque<Hash>,
     /// The latest first.
     pinned: VecDeque<Hash>,
+    /// Runs that admit whom another id admits, the latest first.
+    followers: VecDeque<(Hash, Hash)>,
     revision: u64,
 }
 
@@ -123,7 +125,19 @@ impl RunRequests {
 
     /// See [`Requests::admits`].
     pub fn admits(&self, run: Hash, me: MachineId, peer: MachineId) -> bool {
-        self.0.lock().runs.get(&run).is_none_or(|requests| requests.admits(&me.0, &peer.0))
+        let table = self.0.lock();
+        let leaders = table.followers.iter().filter(|(id, _)| *id == run).map(|(_, leader)| leader);
+        let mut requests = leaders.chain([&run]).filter_map(|id| table.runs.get(id));
+        requests.all(|requests| requests.admits(&me.0, &peer.0))
+    }
+
+    /// Binds `run` by the allow lists of `leader`, for as long as a node of this process is in both.
+    #[doc(hidden)]
+    pub fn follow(&self, run: Hash, leader: Hash) {
+        let mut table = self.0.lock();
+        table.followers.push_front((run, leader));
+        table.followers.truncate(MAX_PINNED);
+        table.revision += 1;
     }
 
     /// Keeps the records of this run, however many runs peers name, and passes them on to all that it admits.
@@ -232,6 +246,19 @@ mod tests {
         record[43..75].copy_from_slice(&stranger.0);
         fooled.merge(RUN, &record);
         assert!(fooled.to_bytes(RUN).is_empty());
+    }
+
+    #[test]
+    fn a_run_that_follows_another_is_bound_by_its_list() {
+        let (owner, requests) = (Machine::new(), RunRequests::default());
+        let [helper, stranger] = [(); 2].map(|()| Machine::new().id());
+        requests.ask(RUN, &owner, 0, Some(&Allowed::parse(&helper.to_string()).unwrap()));
+        let team = Hash([2; 32]);
+        assert!(requests.admits(team, helper, stranger));
+        requests.follow(team, RUN);
+        assert!(
+            requests.admits(team, helper, owner.id()) && !requests.admits(team, helper, stranger)
+        );
     }
 
     #[test]

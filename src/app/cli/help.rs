@@ -3,12 +3,13 @@
 use clap::Command;
 
 /// The flags that most people need, for each command that has many.
-const COMMON: [(&str, &str); 12] = [
+const COMMON: [(&str, &str); 13] = [
     ("invite", "add run port secret"),
     ("open", "dashboard no-browser peer"),
     ("join", "data target dry-run tune time share-photos run wait out dashboard peer secret"),
     ("up", "nodes data target dry-run tune time epochs name out dashboard threads secret"),
     ("train", "data target text ignore dry-run tune time features init epochs out dashboard"),
+    ("sweep", "vary data target dry-run name share-photos out dashboard peer secret"),
     ("predict", "text out sort min-confidence why top json fast share-photos share-texts secret"),
     ("export", "out format run wait now peer secret"),
     ("status", "json run peer secret"),
@@ -21,7 +22,7 @@ const COMMON: [(&str, &str); 12] = [
 /// The commands by what people want of them. The first group is all that most people need.
 const GROUPS: [(&str, &str); 5] = [
     ("Commands", "open train join predict export"),
-    ("Commands for models", "eval inspect verify replay"),
+    ("Commands for models", "sweep compare eval inspect verify replay"),
     ("Commands for several machines", "up status stop invite doctor pause resume"),
     ("Commands for the files on this machine", "projects runs data forget"),
     ("Other commands", "example bench sim completions man"),

@@ -3,6 +3,7 @@
 mod help;
 mod model;
 mod shared;
+mod sweep;
 
 use std::path::PathBuf;
 
@@ -14,6 +15,7 @@ use shared::TimeArgs;
 pub use self::shared::with_label_columns;
 pub use model::{EvalArgs, ExportArgs, InspectArgs, PredictArgs, VerifyArgs};
 pub use shared::{KeepArgs, NetworkArgs, NodeArgs, OutputArgs};
+pub use sweep::{CompareArgs, SweepArgs};
 
 /// The parsed command line.
 #[derive(Debug, Parser)]
@@ -126,6 +128,16 @@ pub enum Command {
     /// Write generated pictures of cells, to try the commands for photos without any of your own
     #[command(after_help = "Example:\n  ffp2p example cells")]
     Example(ExampleArgs),
+    /// Train every combination of some settings, on the machines that join, and compare the runs
+    #[command(
+        after_help = "Example:\n  ffp2p sweep --data mnist:DIR --vary lr=0.001,0.003 --vary seed=1..3"
+    )]
+    Sweep(SweepArgs),
+    /// Show the runs of a sweep side by side, or any kept runs
+    #[command(
+        after_help = "Examples:\n  ffp2p compare\n  ffp2p compare pets --csv\n  ffp2p compare 3f2a 9c1e"
+    )]
+    Compare(CompareArgs),
 }
 
 /// `ffp2p example`

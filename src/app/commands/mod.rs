@@ -1,6 +1,7 @@
 //! One module for each command. A command turns flags into library calls, and results into output and an exit code.
 
 mod bench;
+mod compare;
 mod data;
 mod doctor;
 mod example;
@@ -18,6 +19,7 @@ mod shared;
 mod sim;
 mod status;
 mod stop;
+mod sweep;
 mod train;
 mod up;
 
@@ -42,6 +44,7 @@ pub fn run(command: Command) -> Result<(), CommandError> {
         Command::Join(_)
             | Command::Up(_)
             | Command::Train(_)
+            | Command::Sweep(_)
             | Command::Verify(_)
             | Command::Open(_)
             | Command::Invite(_)
@@ -64,6 +67,8 @@ pub fn run(command: Command) -> Result<(), CommandError> {
         Command::Join(args) => join::run(args),
         Command::Up(args) => up::run(args),
         Command::Train(args) => train::run(args),
+        Command::Sweep(args) => sweep::run(args),
+        Command::Compare(args) => compare::run(args),
         Command::Export(args) => models::export::run(args),
         Command::Predict(args) => predict::run(args),
         Command::Inspect(args) => models::inspect::run(args),

@@ -8,7 +8,10 @@ use ffp2p_net::{AboutData, Contribution};
 use ffp2p_proto::{Audits, Config, Kept, MAX_MEMBERS, PeerView, Role, Snapshot};
 use serde_json::json;
 
-use super::shared::{access::unlocking, error::CommandError};
+use super::{
+    compare,
+    shared::{access::unlocking, error::CommandError},
+};
 use crate::{
     app::{
         cli::StatusArgs,
@@ -36,6 +39,7 @@ use crate::{
             observer::Observer,
         },
         lifecycle::overview::{Overview, Subject, overview},
+        sweep::looking::look,
         time_shares,
     },
     spec::{Setting, Spec, typed_settings},
@@ -82,6 +86,15 @@ pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
             }
         };
 
+        if run.sweep.is_some() {
+            if let Some(member) = look(env, run.id, Some(run), &network).await? {
+                compare::print(&member.comparison(), args.json, args.verbose);
+            }
+            if !args.json {
+                around.lines.iter().for_each(|text| line(text));
+            }
+            return Ok(());
+        }
         description::aim(&mut network, run.id);
         let spec = run.spec()?;
         let observer = Observer::listen(env, spec, network, listen_time()).await?;

@@ -24,6 +24,9 @@ const SCRIPT: &str = "text/javascript; charset=utf-8";
 const STYLE: &str = "text/css; charset=utf-8";
 
 pub(super) const INDEX: Asset = Asset { kind: HTML, text: include_str!("page/index.html") };
+/// The page of a sweep, or of runs that are compared.
+pub(super) const COMPARISON: Asset =
+    Asset { kind: HTML, text: include_str!("page/comparison_index.html") };
 /// The page of `ffp2p open`.
 pub(crate) const HOME: Asset = Asset { kind: HTML, text: include_str!("page/home/index.html") };
 /// The page of an invitation's guests.
@@ -37,6 +40,7 @@ macro_rules! assets {
 
 const OTHERS: &[(&str, Asset)] = assets![
     "colours.js": SCRIPT,
+    "comparison.js": SCRIPT,
     "confusion.js": SCRIPT,
     "curves.js": SCRIPT,
     "event_list.js": SCRIPT,

@@ -26,7 +26,7 @@ use std::{
 use parking_lot::Mutex;
 
 use crate::{
-    events::{Event, EventSink, Note, Topic, log_file},
+    events::{Comparison, Event, EventSink, Note, Topic, log_file},
     text::shown_path,
 };
 pub(crate) use assets::{GUEST, HOME, named as asset};
@@ -119,7 +119,7 @@ impl Dashboard {
     }
 
     fn take_url_note(&self) -> Option<String> {
-        self.site.as_ref()?.url_note.lock().take()
+        self.site.as_ref()?.take_url_note()
     }
 
     /// Loads a log, after [`Dashboard::serve`]. Returns the number of unreadable lines.
@@ -134,6 +134,9 @@ impl Dashboard {
             }
             history.add_at(event, at.into());
             self.state.result.add(event);
+            if let (Event::Comparison(comparison), Some(site)) = (event, &self.site) {
+                site.show_comparison(comparison);
+            }
         })?;
         if let Some(url_note) = self.take_url_note() {
             let separator = if url_note.contains('?') { '&' } else { '?' };
@@ -145,6 +148,9 @@ impl Dashboard {
     fn record(&mut self, event: &Event) {
         if let Some(message) = self.take_url_note() {
             self.sink.take_note(Note::about(Topic::Page, message));
+        }
+        if let Event::Ready { .. } = event {
+            *self.state.comparison.lock() = None;
         }
         self.state.result.add(event);
         self.state.history.add(event);
@@ -186,6 +192,15 @@ pub(crate) struct Site {
 }
 
 impl Site {
+    pub(crate) fn take_url_note(&self) -> Option<String> {
+        self.url_note.lock().take()
+    }
+
+    /// Makes the page show a comparison, until a run takes it over.
+    pub(crate) fn show_comparison(&self, comparison: &Comparison) {
+        *self.state.comparison.lock() = Some(serde_json::json!(comparison).to_string());
+    }
+
     /// Whether a browser has the page open.
     pub(crate) fn is_watched(&self) -> bool {
         self.state.is_watched()

@@ -52,6 +52,8 @@ pub(super) struct ServerState {
     /// The hash of the access token; `None` on loopback.
     pub(super) token: Option<blake3::Hash>,
     pub(super) result: Arc<RunResult>,
+    /// The comparison that the page shows in place of a run, as JSON.
+    pub(super) comparison: Mutex<Option<String>>,
     viewers: Arc<Semaphore>,
     tabs: Mutex<OpenTabs>,
 }
@@ -64,6 +66,7 @@ impl ServerState {
             metrics: Mutex::default(),
             token,
             result: Arc::default(),
+            comparison: Mutex::default(),
             viewers,
             tabs: Mutex::default(),
         }
@@ -83,7 +86,8 @@ fn routes(state: Arc<ServerState>) -> Router {
     let result = |state: State<Arc<ServerState>>| Arc::clone(&state.result);
     let predict = post(move |state, headers, picture| result(state).predict(headers, picture));
     Router::new()
-        .route("/", get(|| async { assets::INDEX }))
+        .route("/", get(index))
+        .route("/comparison.json", get(comparison))
         .route("/{name}", get(assets::serve_asset))
         .route("/events", get(events))
         .route("/tabs/{tab}", put(report_tab).delete(report_tab))
@@ -95,6 +99,15 @@ fn routes(state: Arc<ServerState>) -> Router {
         .route("/predict", predict.layer(DefaultBodyLimit::max(MAX_PICTURE_BYTES)))
         .layer(from_fn_with_state(Arc::clone(&state), guard))
         .with_state(state)
+}
+
+async fn index(State(state): State<Arc<ServerState>>) -> assets::Asset {
+    if state.comparison.lock().is_some() { assets::COMPARISON } else { assets::INDEX }
+}
+
+/// It is null while the page shows a run.
+async fn comparison(State(state): State<Arc<ServerState>>) -> Response {
+    typed("application/json", state.comparison.lock().clone().unwrap_or_else(|| "null".to_owned()))
 }
 
 async fn report_tab(State(state): State<Arc<ServerState>>, Path(tab): Path<u32>, method: Method) {

@@ -2,6 +2,7 @@
 
 mod board;
 mod brief;
+pub(crate) mod comparison;
 mod errors;
 pub(crate) mod layout;
 mod machines;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::comparison::{run_line, table};
 use crate::{
     events::{Event, Former, Stopped},
     model::report::quality::metrics_in_words,
@@ -55,6 +56,8 @@ pub(crate) fn sentence(event: &Event) -> Option<String> {
             format!("epoch {epoch}: {} on {samples} test samples", metrics_in_words(metrics, 2))
         }
         Event::Note { message } => message.clone(),
+        Event::SweepRun(run) if run.percent == 100 => run_line(run, None),
+        Event::Comparison(comparison) => table(comparison, false),
         Event::Waiting { message, seconds } => {
             format!("{message} ({} so far)", duration(*seconds as f64))
         }

@@ -6,7 +6,7 @@ use ffp2p_proto::Hash;
 
 use super::selected_run::{SelectedRun, Target};
 use crate::{
-    events::EventSink,
+    events::{Comparison, EventSink},
     node::{Departure, Dismissal, Fits, JoinError, Network, Node, NodeError},
     spec::Spec,
     store::{Disk, StoreError},
@@ -56,6 +56,9 @@ pub(crate) trait Frontend {
         called_away: impl Future<Output = Dismissal>,
         recall: Option<Recall>,
     ) -> Result<Option<Departure>, Self::Error>;
+
+    /// Shows the state of a sweep on the page, if there is one.
+    fn show_sweep(&self, comparison: &Comparison);
 
     /// Whether the user has stopped the latest node.
     fn was_stopped(&self) -> bool;

@@ -4,6 +4,7 @@ mod finished_elsewhere;
 mod frontend;
 mod records;
 mod selected_run;
+mod sweeps;
 mod training;
 
 use std::{ops::ControlFlow, sync::Arc};
@@ -31,6 +32,7 @@ use crate::{
             bookkeeper::Bookkeeper,
             follower::{Follower, Resources},
         },
+        sweep::Member as SweepMember,
     },
     store::kept::catalogue::{Catalogue, Entry, Role, Storage},
     train::{
@@ -76,6 +78,8 @@ pub(crate) struct Session<F> {
     given: RunConfig,
     network: Network,
     config: Config,
+    /// The sweeps that this machine has left, and still serves. They need the runtime to end.
+    sweeps: Vec<SweepMember>,
     runtime: Online,
     /// Dropped after the runtime, so that the page outlasts the endpoint.
     frontend: F,
@@ -123,6 +127,7 @@ impl<F: Frontend> Session<F> {
             given,
             network,
             config,
+            sweeps: Vec::new(),
             runtime,
             frontend,
             catalogue: Catalogue::of(env),
@@ -155,10 +160,11 @@ impl<F: Frontend> Session<F> {
         let books = Arc::new(Bookkeeper::new(&self.env, &self.network));
         self.runtime.spawn(Arc::clone(&books).keep_syncing(self.is_helper()));
         if self.is_helper() {
-            self.follower.serve(Archive::open(&self.env, &self.network, books));
+            self.follower.serve(Archive::open(&self.env, &self.network, Arc::clone(&books)));
         }
         if self.helps_all_day {
             self.follower.resume_from(&self.scope());
+            self.resume_sweeps(&books.helped());
         }
 
         let mut first = None;
@@ -223,6 +229,9 @@ impl<F: Frontend> Session<F> {
         choice: Choice,
         mut sink: Box<dyn EventSink>,
     ) -> Result<Next, F::Error> {
+        if let Some(sweep) = choice.live().filter(|found| found.sweep.is_some()) {
+            return self.help_with_sweep(sweep, sink);
+        }
         let Some(mut selected) = self.load(choice, &mut *sink)? else {
             return Ok(ControlFlow::Continue(sink));
         };

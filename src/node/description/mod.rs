@@ -13,7 +13,7 @@ use std::{
 use ffp2p_net::{About, AboutData, Config, Found, RunInfo};
 use ffp2p_proto::{Hash, NodeId};
 
-use super::sharing::manifest;
+use super::{sharing::manifest, sweep::is_sweep};
 use crate::{
     data::{PRIVATE, kind_of},
     spec::{Run, Spec},
@@ -43,14 +43,15 @@ pub(crate) fn aim(network: &mut Config, id: Hash) {
     network.run = Some(RunInfo { id, spec: bytes::Bytes::new(), name: None, data: None });
 }
 
-/// A node's announcement of its run and its data, in the group that `network` selects.
+/// A node's announcement of its run and its data, in the group or the sweep that `network` selects.
 pub(crate) fn run_info(
     spec: &Spec,
     network: &Config,
     name: Option<String>,
     data: Option<AboutData>,
 ) -> RunInfo {
-    let id = network.run.as_ref().map(|run| run.id).filter(|id| is_id_of(*id, spec));
+    let id = network.run.as_ref().map(|run| run.id);
+    let id = id.filter(|id| is_id_of(*id, spec) || is_sweep(*id));
     RunInfo { id: id.unwrap_or_else(|| spec.run_id()), spec: spec.canonical().into(), name, data }
 }
 

@@ -11,7 +11,10 @@ use ffp2p_proto::{
 use super::discovery::{Discovery, FoundRun};
 use crate::{
     env::Env,
-    node::{JoinError, description::preparation::Preparation, lifecycle::offers::PastRun},
+    node::{
+        JoinError, description::preparation::Preparation, lifecycle::offers::PastRun,
+        sweep::looking::saved,
+    },
     store::kept::{
         catalogue::{Catalogue, Entry, Index, Pending, Role, Storage},
         choice::{is_meant, run_label},
@@ -228,7 +231,9 @@ impl<'a> Candidates<'a> {
         let state = self.catalogue.state();
         for (number, entry) in self.index.runs().enumerate() {
             let is_known = self.all.iter().any(|known| known.network_id == Some(entry.network_id));
-            if is_known || (entry.role != Role::Asked && entry.stores(&state).is_empty()) {
+            let is_here =
+                || saved(&self.env, entry.run).is_some() || !entry.stores(&state).is_empty();
+            if is_known || (entry.role != Role::Asked && !is_here()) {
                 continue;
             }
             if number < MAX_SIGNED {

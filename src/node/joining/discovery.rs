@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ffp2p_net::{About, AboutData, Found};
 use ffp2p_proto::{
-    Hash, Role,
+    BlobRef, Hash, Role,
     seats::{Crowd, Seats},
 };
 use futures::future::join_all;
@@ -22,6 +22,7 @@ use crate::{
     node::{
         JoinError, MAX_MACHINES,
         description::{self, Invitation, is_invitation, preparation::Preparation},
+        sweep::{is_sweep, is_team, read_header},
     },
     spec::{Setting, Spec, typed_settings},
     store::kept::{choice::run_label, summary::Summary},
@@ -54,6 +55,8 @@ pub struct FoundRun {
     pub(crate) announced_seats: Option<Seats>,
     /// The work before the training, known once the run has been observed.
     pub(crate) prepared: Prepared,
+    /// The plan, if this is a sweep. Its `spec` is then that of its first run.
+    pub(crate) sweep: Option<BlobRef>,
 }
 
 /// How long the members that have answered have been in a run.
@@ -91,7 +94,7 @@ impl Discovery {
         let invitations = answers.iter().filter_map(Invitation::of).collect();
         let mut all = Self { invitations, ..Self::default() };
 
-        answers.retain(|found| !is_invitation(found.run));
+        answers.retain(|found| !is_invitation(found.run) && !is_team(found.run));
         answers.sort_by_key(|found| (found.run, found.spec.clone()));
         for same in answers.chunk_by(|one, next| (one.run, &one.spec) == (next.run, &next.spec)) {
             let Found { run, peer, spec, about } = &same[0];
@@ -128,7 +131,8 @@ impl Discovery {
 
 /// Joins each run briefly, because only members learn its accuracy and its machines.
 pub(crate) async fn add_details(env: &Env, runs: &mut [FoundRun], network: &ffp2p_net::Config) {
-    let asked = runs.iter_mut().take(MAX_DETAILED).map(|run| run.observe(env, network.clone()));
+    let asked = runs.iter_mut().filter(|run| run.sweep.is_none()).take(MAX_DETAILED);
+    let asked = asked.map(|run| run.observe(env, network.clone()));
     for error in join_all(asked).await.into_iter().filter_map(Result::err) {
         tracing::debug!(%error, "a run is listed without its accuracy");
     }
@@ -148,9 +152,16 @@ impl FoundRun {
         let furthest = members
             .clone()
             .max_by_key(|found| found.about.as_ref().map(|about| about.progress.permille))?;
-        let spec = Spec::from_canonical(&furthest.spec).map_err(|error| error.to_string());
+        let (sweep, first) = is_sweep(furthest.run)
+            .then(|| read_header(furthest.run, &furthest.spec))
+            .flatten()
+            .unzip();
+        let spec = first.map_or_else(
+            || Spec::from_canonical(&furthest.spec).map_err(|error| error.to_string()),
+            Ok,
+        );
         let spec = spec.and_then(|spec| {
-            if description::is_id_of(furthest.run, &spec) {
+            if sweep.is_some() || description::is_id_of(furthest.run, &spec) {
                 Ok(spec)
             } else {
                 Err(format!("peer {} gave a spec of another run", furthest.peer))
@@ -180,6 +191,7 @@ impl FoundRun {
             crowd: Crowd::default(),
             announced_seats: None,
             prepared: Prepared::default(),
+            sweep,
         })
     }
 
@@ -196,6 +208,7 @@ impl FoundRun {
             crowd: Crowd::default(),
             announced_seats: None,
             prepared: Prepared::default(),
+            sweep: None,
         }
     }
 
@@ -251,10 +264,10 @@ impl FoundRun {
         Ok(())
     }
 
-    /// The id that the run's stores and model have.
+    /// The id that the run's stores and model have. For a sweep, it is the sweep's own.
     #[must_use]
     pub fn run_id(&self) -> Hash {
-        self.spec.as_ref().map_or(self.id, Spec::run_id)
+        self.spec.as_ref().ok().filter(|_| self.sweep.is_none()).map_or(self.id, Spec::run_id)
     }
 
     /// The run's name, if it has one.
@@ -327,8 +340,11 @@ impl FoundRun {
         };
         let data =
             self.data().map_or_else(|| kind_of(&spec.data).to_owned(), description::in_words);
-        let mut text = format!("{}  {data}; layers {}", self.label(), &spec.network.layers);
-        text += &format!("; {}", self.summary.in_words(spec));
+        let what = match self.sweep {
+            Some(_) => "a sweep, which `ffp2p compare` shows".to_owned(),
+            None => format!("layers {}; {}", &spec.network.layers, self.summary.in_words(spec)),
+        };
+        let mut text = format!("{}  {data}; {what}", self.label());
 
         if let Some(about) = &self.about {
             let progress = about.progress;
@@ -366,6 +382,11 @@ impl FoundRun {
     }
 
     pub(crate) fn as_json(&self) -> String {
+        if self.sweep.is_some() {
+            let (sweep, name) = (self.id.to_string(), self.name());
+            return Report::Sweep { sweep, name, percent: self.percent(), peers: self.workers() }
+                .to_json();
+        }
         let spec = self.spec.as_ref().ok();
         let progress = self.about.as_ref().map(|about| about.progress);
         let data = self.data();

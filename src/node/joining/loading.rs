@@ -22,6 +22,7 @@ use crate::{
         Inputs, JoinError, NodeError,
         description::{aim, run_info},
         sharing::{Arrival, Patience, fetch_model, fetch_set, fetch_weights},
+        sweep::is_sweep,
     },
     spec::{Placement, Run, Spec, StartName, shape_of},
     store::{KeptRun, quick_model},
@@ -57,6 +58,13 @@ pub(crate) async fn load_run(
     if found.is_full() {
         return Err(NodeError::Full.into());
     }
+    if found.sweep.is_some() {
+        let text = format!(
+            "{} is a sweep, which only the command `ffp2p join` can help with",
+            found.label()
+        );
+        return Err(JoinError::Input(text));
+    }
     let spec = found.spec()?.clone();
 
     // Generated digits are in memory. Other sets stay on disk, unless they fit the cache.
@@ -74,16 +82,8 @@ pub(crate) async fn load_run(
     if kept.is_none() {
         aim(network, found.id);
     }
-    found.report_joining(sink);
-    let flags = found.flags();
-    if !flags.is_empty() {
-        sink.on_note(NoteKind::Routine, &format!("its settings: {flags}"));
-    }
-    if kept.is_none() && spec.network.shards().len() == 1 && spec.network.branches == 1 {
-        note(
-            sink,
-            "one machine is enough for this run; this one keeps a copy, and takes over if need be",
-        );
+    if !is_sweep(found.id) {
+        introduce(&found, &spec, kept.is_some(), sink);
     }
 
     // Without the quick model, this machine could end without the run's result.
@@ -113,6 +113,20 @@ pub(crate) async fn load_run(
     let run = Run::of(spec, data)
         .map_err(|error| JoinError::Input(format!("run {}: {error}", found.label())))?;
     with_start_model(env, run, given.init.as_deref(), network, patience, sink).await
+}
+
+fn introduce(found: &FoundRun, spec: &Spec, is_kept: bool, sink: &mut dyn EventSink) {
+    found.report_joining(sink);
+    let flags = found.flags();
+    if !flags.is_empty() {
+        sink.on_note(NoteKind::Routine, &format!("its settings: {flags}"));
+    }
+    if !is_kept && spec.network.shards().len() == 1 && spec.network.branches == 1 {
+        note(
+            sink,
+            "one machine is enough for this run; this one keeps a copy, and takes over if need be",
+        );
+    }
 }
 
 /// A machine may lack classes of a federated run, but cannot add any.

@@ -228,6 +228,10 @@ impl Online {
         self.0.handle().block_on(work)
     }
 
+    pub(crate) fn handle(&self) -> Handle {
+        self.0.handle().clone()
+    }
+
     pub(crate) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         self.0.handle().spawn(work);
     }

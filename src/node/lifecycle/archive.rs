@@ -45,14 +45,15 @@ const MAX_TEMPORARY_BYTES: u64 = 512 << 20;
 /// A longer record of who trained what would not fit one answer.
 const MAX_SPANS: usize = 4000;
 
+/// A file that is served.
 #[derive(Debug)]
-enum Content {
+pub(in crate::node) enum Content {
     Stored(PathBuf),
     Temporary(Spool),
 }
 
 impl Content {
-    fn part(&mut self, offset: u64, len: u32) -> Option<Bytes> {
+    pub(in crate::node) fn part(&mut self, offset: u64, len: u32) -> Option<Bytes> {
         match self {
             Self::Temporary(spool) => spool.part(offset, len),
             Self::Stored(path) => {

@@ -96,7 +96,7 @@ impl Bookkeeper {
     }
 
     /// The followed runs that this machine has helped with, if it still has the secret and the allow list that guarded them.
-    pub(super) fn helped(&self) -> Vec<Entry> {
+    pub(crate) fn helped(&self) -> Vec<Entry> {
         let followed = self.followed();
         followed
             .runs()

@@ -11,6 +11,7 @@ use super::{
     MISSING,
     lookout::{Lookout, TICK},
     offers::{find_offer, past_runs, send_receipt},
+    sweep_export::{best_of, named_run},
 };
 use crate::{
     env::Env,
@@ -28,6 +29,7 @@ use crate::{
             model_fetching::{IfUnfinished, STOPPED, from_lan},
             search::{SEARCH_TIMEOUT, search},
         },
+        sweep::{is_sweep, looking::saved},
     },
     spec::Spec,
     store::{
@@ -103,6 +105,11 @@ impl<'a> Export<'a> {
 
     async fn run(&self, sink: &mut dyn EventSink) -> Result<Model, JoinError> {
         let around = search(&self.lookout).await;
+        if let Some(model) =
+            named_run(self.env, self.network, &around.runs, self.query, sink).await?
+        {
+            return Ok(model);
+        }
         let mut chosen = self.choose(&around, sink).await?;
         loop {
             let found = Instant::now();
@@ -110,6 +117,16 @@ impl<'a> Export<'a> {
                 chosen = self.await_run(&chosen, sink).await?;
                 continue;
             };
+            if is_sweep(run) {
+                return best_of(
+                    self.env,
+                    self.network,
+                    (run, chosen.live.as_ref()),
+                    self.query,
+                    sink,
+                )
+                .await;
+            }
             let is_stored = is_stored_whole(self.env, &chosen);
             let is_finished = is_stored || chosen.is_offered();
             let live = chosen.live.clone().filter(|live| live.is_complete() || !is_finished);
@@ -423,6 +440,9 @@ fn origins(env: &Env, run: &Candidate) -> impl Iterator<Item = Origin> {
 }
 
 fn is_stored_whole(env: &Env, run: &Candidate) -> bool {
+    if let Some(sweep) = run.run.filter(|id| is_sweep(*id)) {
+        return saved(env, sweep).is_some();
+    }
     match kept(env, run) {
         Some(kept) => !kept.in_use && kept.is_complete(),
         None => origins(env, run).any(|origin| origin.is_complete()),

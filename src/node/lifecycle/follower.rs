@@ -20,8 +20,8 @@ use super::{
     archive::Archive,
     lookout::{Lookout, TICK},
     sightings::{
-        Holdings, empty_sighting, has_data, interrupted_runs, is_corrected, measure_offer,
-        preparation_sighting, run_sighting, useful_workers,
+        Holdings, MAX_RESUMED_AGE_MS, empty_sighting, has_data, interrupted_runs, is_corrected,
+        measure_offer, preparation_sighting, run_sighting, useful_workers,
     },
     wait_in_words,
 };
@@ -37,10 +37,11 @@ use crate::{
         description::preparation::Preparation,
         features::help,
         joining::discovery::{Discovery, FoundRun},
+        sweep::is_sweep,
     },
     spec::Spec,
     store::kept::catalogue::{Entry, Scope},
-    system::pool::Pool,
+    system::{now_ms, pool::Pool},
 };
 
 /// Loading that takes less is not watched.
@@ -186,7 +187,7 @@ impl Follower {
         if let Some(archive) = &self.archive {
             archive.set_refusal(id, None);
         }
-        self.useful_workers.insert(id, useful_workers(spec));
+        self.useful_workers.insert(id, useful_workers(id, spec));
         self.lifecycle.succeeded(self.now());
     }
 
@@ -236,6 +237,36 @@ impl Follower {
             self.postpone();
         }
         Some(format!("leaving run {}, because {why}; going on to run {next_label}", from.label()))
+    }
+
+    /// Learns that this machine has left its sweep, to which it will return unless that `is_finished`. Returns false
+    /// if the sweep's user has replaced it.
+    pub(crate) fn leave_sweep(&mut self, is_finished: bool) -> bool {
+        let mut others = self.latest.runs.iter();
+        let is_replaced = self.present.as_ref().is_some_and(|sweep| {
+            others.any(|other| {
+                is_corrected(&self.env, sweep, other.id, other.summary.name.as_deref())
+            })
+        });
+        if !is_replaced && !is_finished {
+            self.postpone();
+        }
+        !is_replaced
+    }
+
+    /// Takes up a sweep that a restart has interrupted, when the network has no other work.
+    pub(crate) fn resume_sweep(&mut self, sweep: FoundRun, entry: &Entry) {
+        let Some(followed) = self.archive.as_ref().map(|archive| archive.books().followed()) else {
+            return;
+        };
+        let is_replaced = followed
+            .runs()
+            .any(|new| is_corrected(&self.env, &sweep, new.network_id, new.name.as_deref()));
+        let is_recent = followed.age_ms(entry.stamp, now_ms()) < MAX_RESUMED_AGE_MS;
+        if is_recent && !is_replaced && has_data(&self.env, entry) {
+            self.postponed.push(sweep);
+            self.postponed.truncate(MAX_POSTPONED);
+        }
     }
 
     fn postpone(&mut self) {
@@ -432,6 +463,7 @@ impl Follower {
             is_attended: lookout.is_some_and(|lookout| lookout.is_attended(id)),
             workers: own.progress.workers,
             useful_workers: self.useful_workers.get(&id).copied().unwrap_or(0),
+            is_divisible: is_sweep(id),
         });
         let runs = self.sightings();
         let view = View {

@@ -9,6 +9,7 @@ pub(crate) mod offers;
 pub(crate) mod overview;
 mod sightings;
 pub(crate) mod stopping;
+mod sweep_export;
 
 use ffp2p_net::Config;
 use ffp2p_proto::phases::Phase;

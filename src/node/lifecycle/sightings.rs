@@ -15,8 +15,8 @@ use crate::{
     data::Source,
     env::Env,
     node::{
-        description::preparation::Preparation, joining::discovery::FoundRun,
-        trainer::standard_speed,
+        MAX_MACHINES, description::preparation::Preparation, joining::discovery::FoundRun,
+        sweep::is_sweep, trainer::standard_speed,
     },
     spec::Spec,
     store::{
@@ -32,7 +32,7 @@ use crate::{
 };
 
 /// The limit covers a long weekend. An older run was probably finished without this machine.
-const MAX_RESUMED_AGE_MS: u64 = 4 * 24 * 3_600_000;
+pub(super) const MAX_RESUMED_AGE_MS: u64 = 4 * 24 * 3_600_000;
 
 /// The unfinished runs that a helper can resume by itself, the latest first.
 pub(super) fn interrupted_runs(env: &Env, books: &Bookkeeper, scope: &Scope) -> Vec<FoundRun> {
@@ -76,8 +76,8 @@ pub(super) fn is_corrected(env: &Env, run: &FoundRun, other: Hash, name: Option<
         && env.requests().of(run.id).is_superseded_by(&env.requests().of(other))
 }
 
-pub(super) fn useful_workers(spec: &Spec) -> u16 {
-    useful_machines(&spec.run_plan()) as u16
+pub(super) fn useful_workers(id: Hash, spec: &Spec) -> u16 {
+    if is_sweep(id) { MAX_MACHINES as u16 } else { useful_machines(&spec.run_plan()) as u16 }
 }
 
 pub(super) fn measure_offer(pool: &Pool) -> Offer {
@@ -113,15 +113,19 @@ pub(super) fn run_sighting(
         (false, false) => Stage::Complete,
         (false, true) => return None,
     };
-    let useful_workers = *useful.entry(run.id).or_insert_with(|| useful_workers(spec));
+    let useful_workers = *useful.entry(run.id).or_insert_with(|| useful_workers(run.id, spec));
     let seats = run.announced_seats.unwrap_or(Seats::assumed(useful_workers));
 
-    // A machine that may have the run's only data does not queue.
+    // A machine that may have the run's only data does not queue, and a sweep has a seat for all.
     let has_asked =
         offer.is_some_and(|(machine, _)| env.requests().of(run.id).get(&machine).is_some());
     let is_stored = holdings.runs.iter().any(|stored| stored.id == run.id);
     let is_needed = (is_stored && !run.is_attended) || holdings.prefetched == Some(&spec.data);
-    let own = if has_asked || is_needed { None } else { offer.map(|(_, offer)| offer) };
+    let own = if has_asked || is_needed || is_sweep(run.id) {
+        None
+    } else {
+        offer.map(|(_, offer)| offer)
+    };
 
     Some(Sighting {
         crowd: Crowd { seats, own, ..run.crowd.clone() },
@@ -132,6 +136,7 @@ pub(super) fn run_sighting(
             is_attended: run.is_attended,
             workers: run.workers(),
             useful_workers,
+            is_divisible: is_sweep(run.id),
         },
         age_ms: run.ages.oldest.as_millis() as u64,
         newcomer_ms: run.ages.newest.as_millis() as u64,

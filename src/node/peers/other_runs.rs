@@ -17,6 +17,7 @@ use crate::{
         is_demonstration, is_id_of, is_invitation,
         preparation::is_preparation,
     },
+    node::sweep::{is_sweep, is_team},
     spec::Spec,
 };
 
@@ -66,7 +67,7 @@ impl OtherRuns {
 
     /// Requests another run's spec, once per run.
     pub(crate) fn ask(&mut self, net: &Handle, peer: NodeId, run: Hash, version: String) {
-        let is_no_run = is_invitation(run) || is_preparation(run);
+        let is_no_run = is_invitation(run) || is_preparation(run) || is_sweep(run) || is_team(run);
         if is_no_run || !self.is_new(run) {
             return tracing::debug!(%peer, %run, "it trains another run, too");
         }

@@ -37,7 +37,7 @@ use takeovers::{Reason, Takeover, Takeovers};
 
 pub(crate) use effort::time_shares;
 pub(crate) use names::Names;
-pub(super) use network::warning;
+pub(crate) use network::warning;
 
 const MAX_PACES: usize = 64;
 

@@ -107,6 +107,12 @@ impl Serving {
         start.map(|(_, file)| file.clone()).or_else(|| self.weights.get(hash))
     }
 
+    /// Whether this is the data set, the initial model or a pretrained network.
+    pub(crate) fn has_input(&self, hash: &Hash) -> bool {
+        let is_start = self.start.as_ref().is_some_and(|(name, _)| name == hash);
+        is_start || self.set(hash).is_some() || self.weights.contains(hash)
+    }
+
     fn set(&self, hash: &Hash) -> Option<&ServedSet> {
         self.set.as_ref().filter(|set| set.hash() == *hash)
     }

@@ -161,7 +161,7 @@ pub(crate) fn read_toml(path: &Path) -> Result<SpecFlags, SpecArgsError> {
 }
 
 /// The released field `target` holds one column, and `missing` holds texts, so other spellings are first brought to those.
-fn parse_toml(text: &str) -> Result<SpecFlags, toml::de::Error> {
+pub(super) fn parse_toml(text: &str) -> Result<SpecFlags, toml::de::Error> {
     let written: toml::Table = toml::from_str(text)?;
     let mut table = written.clone();
     if let Some(toml::Value::Array(targets)) = written.get("target") {

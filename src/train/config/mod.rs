@@ -17,8 +17,10 @@ mod table_tests;
 #[cfg(test)]
 #[cfg(feature = "cli")]
 mod tests;
+#[cfg(feature = "cli")]
+pub(crate) mod vary;
 
-use std::path::PathBuf;
+use std::{collections::BTreeMap, path::PathBuf};
 
 use crate::{
     backbone::FeaturesError,
@@ -201,6 +203,15 @@ impl RunConfig {
             reading: self.reading.or(other.reading),
             settings: self.settings.or(other.settings),
         }
+    }
+
+    /// These values as texts, by flag.
+    pub(crate) fn by_flag(&self) -> BTreeMap<String, String> {
+        let flags = self.to_flags();
+        let pairs = flags.as_chunks().0.iter();
+        pairs
+            .map(|[flag, value]| (flag.trim_start_matches('-').to_owned(), value.clone()))
+            .collect()
     }
 
     /// These values as flags for another process.

@@ -26,6 +26,9 @@ use crate::{
 const SLOW_READ: Duration = Duration::from_secs(3);
 const MAX_COPIED_BYTES: u64 = 6 << 30;
 
+/// How many sets a sweep remembers while it prepares its runs.
+const RECENT_SETS: usize = 4;
+
 /// The state of one preparation. Dropping it ends the last stage.
 pub(crate) struct Session<'a> {
     pub(super) env: &'a Env,
@@ -90,6 +93,20 @@ impl<'a> Session<'a> {
 
     /// Reads a set. Meanwhile it forecasts the later stages of `job`, if one is given.
     pub(super) fn read(
+        &mut self,
+        request: &DataRequest,
+        job: Option<JobKind>,
+    ) -> Result<Data, DataError> {
+        // A folder's journal has its decoded photos already, and must see each reading.
+        let is_folder = matches!(request.source, Source::Folder { .. });
+        let Some(recent) = self.env.recent_data().filter(|_| !is_folder) else {
+            return self.read_files(request, job);
+        };
+        let read = || self.read_files(request, job).map(Arc::new);
+        recent.get_or_load(format!("{request:?}"), RECENT_SETS, read).map(Arc::unwrap_or_clone)
+    }
+
+    fn read_files(
         &mut self,
         request: &DataRequest,
         job: Option<JobKind>,

@@ -17,4 +17,6 @@ pub mod seats;
 pub mod selection;
 pub(crate) mod shutdown;
 #[doc(hidden)]
+pub mod sweep;
+#[doc(hidden)]
 mod view;

@@ -183,6 +183,7 @@ impl Office {
             is_attended: members.contains(&self.runs[run].user),
             workers: members.len() as u16,
             useful_workers: USEFUL_WORKERS,
+            is_divisible: false,
         }
     }
 

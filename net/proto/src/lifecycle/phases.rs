@@ -348,6 +348,9 @@ impl Lifecycle {
         let (staying, wait_ms) = match (is_newer, seat.is_idle) {
             (true, _) => (0, 0),
             (false, true) => (MIN_WORKERS, SPARE_MS),
+            (false, false) if own.is_divisible => {
+                (own.workers.saturating_add(other.demand.workers).div_ceil(2), SPARE_MS)
+            }
             (false, false) => (own.capacity(), SPARE_MS),
         };
         let movers = own.workers.saturating_sub(staying).min(other.demand.room());

@@ -33,6 +33,8 @@ pub struct Demand {
     pub workers: u16,
     /// The number of workers beyond which the run gains no speed.
     pub useful_workers: u16,
+    /// Whether it is a sweep, which could use every machine and so has to leave some to others.
+    pub is_divisible: bool,
 }
 
 impl Demand {

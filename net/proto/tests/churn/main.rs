@@ -13,6 +13,7 @@ mod pauses;
 mod promises;
 mod room;
 mod support;
+mod sweeps;
 mod unequal;
 mod waste;
 mod weak_links;

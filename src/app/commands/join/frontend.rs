@@ -16,7 +16,7 @@ use crate::{
         view,
     },
     env::Env,
-    events::EventSink,
+    events::{Comparison, EventSink},
     job::session::{Cause, Frontend, NodeFacts, Recall, SessionError, Target},
     node::{Departure, Dismissal, Fits, Network, Node, NodeError},
     spec::Spec,
@@ -119,6 +119,12 @@ impl Frontend for Terminal {
         recall: Option<Recall>,
     ) -> Result<Option<Departure>, CommandError> {
         run_node(node, fits, called_away, &self.signals, &self.args, recall).await
+    }
+
+    fn show_sweep(&self, comparison: &Comparison) {
+        if let Some(site) = &self.site {
+            site.show_comparison(comparison);
+        }
     }
 
     fn was_stopped(&self) -> bool {

@@ -41,6 +41,7 @@ fn state(name: &str, path: &Path) -> Option<Kind> {
     match name {
         "catalogue" => Some(Kind::Folder(owned_files::catalogue)),
         "runs" => Some(Kind::Folder(owned_files::runs)),
+        "sweeps" => Some(Kind::Folder(owned_files::sweeps)),
         "identity" => Some(Kind::File),
         _ => (is_identity || is_pause_file(name, path) || is_record(name)).then_some(Kind::File),
     }

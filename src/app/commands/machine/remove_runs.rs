@@ -22,6 +22,7 @@ use crate::{
     node::{
         joining::{network::Online, search::discover_runs},
         lifecycle::stopping::withdraw_recorded,
+        sweep::Saved,
     },
     store::{
         StateDir,
@@ -89,6 +90,14 @@ pub(crate) fn remove_runs(
     }
     for id in &ids {
         mark(*id, true);
+        for is_asked in [true, false] {
+            if let Some(sweep) = Saved::of(env, *id, is_asked).filter(Saved::exists) {
+                sweep.delete(env, !is_asked);
+                if !args.json {
+                    line(&format!("removed sweep {}", id.short()));
+                }
+            }
+        }
     }
 
     for entry in &entries {

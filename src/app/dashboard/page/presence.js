@@ -15,3 +15,13 @@ function report(method) {
 const timer = setInterval(() => report('PUT'), INTERVAL);
 addEventListener('pageshow', () => report('PUT'));
 addEventListener('pagehide', () => report('DELETE'));
+
+// A sweep has a page of its own at the same address.
+const SWEEP_INTERVAL = 2000; // milliseconds
+const sweepTimer = setInterval(() => {
+  if (document.hidden) return;
+  fetch(`comparison.json${location.search}`)
+    .then((response) => response.json())
+    .then((comparison) => comparison && location.reload())
+    .catch(() => clearInterval(sweepTimer));
+}, SWEEP_INTERVAL);

@@ -282,6 +282,16 @@ impl Catalogue {
         entry
     }
 
+    /// Adds a run of a sweep just before the sweep's `stamp`, so that the sweep stays this machine's latest request.
+    pub(crate) fn record_before(&self, entry: Entry, stamp: u64) {
+        let entry = Entry { stamp: stamp.saturating_sub(2), ..entry };
+        self.update(|index| {
+            index.entries.retain(|other| !other.is_same(&entry));
+            let at = index.entries.partition_point(|other| other.stamp > entry.stamp);
+            index.entries.insert(at, entry);
+        });
+    }
+
     pub(crate) fn choice<T: DeserializeOwned>(&self, command: Hash) -> Option<T> {
         let (_, choice) =
             self.read_file().choices.into_iter().find(|(of, _)| *of == command.to_string())?;

@@ -1,0 +1,46 @@
+//! The flags of `sweep` and `compare`.
+
+use clap::Args;
+
+use super::{NetworkArgs, NodeArgs};
+
+/// `ffp2p sweep`
+#[derive(Args, Clone, Debug)]
+pub struct SweepArgs {
+    /// Try these values of a setting, as in `lr=0.001,0.003` or `seed=1..3`; all combinations are trained
+    ///
+    /// Values that have commas themselves are separated by semicolons, as in 'layers=784,100;784,500'. Repeating a
+    /// setting adds values. A spec file lists them in its table `[vary]`. A sweep has at most 256 runs.
+    #[arg(long, value_name = "SETTING=VALUES", allow_hyphen_values = true)]
+    pub(crate) vary: Vec<String>,
+    /// Let the machines that join compute the features of the photos; they get downscaled copies
+    #[arg(long)]
+    pub(crate) share_photos: bool,
+    /// The same for the free text of a table; they get token ids, which reveal the texts
+    #[arg(long, conflicts_with = "share_photos")]
+    pub(crate) share_texts: bool,
+    #[command(flatten)]
+    pub(crate) node: NodeArgs,
+}
+
+/// `ffp2p compare`
+#[derive(Args, Clone, Debug)]
+pub struct CompareArgs {
+    /// A sweep, or kept runs, by name or id prefix [default: the latest sweep]
+    #[arg(value_name = "NAME|ID")]
+    pub(crate) names: Vec<String>,
+    /// Print one JSON object
+    #[arg(long)]
+    pub(crate) json: bool,
+    /// Print a row for each run, as CSV
+    #[arg(long, conflicts_with = "json")]
+    pub(crate) csv: bool,
+    /// Also list each run, with its id and its machine
+    #[arg(short, long)]
+    pub(crate) verbose: bool,
+    /// Also show the table and the curves in a browser, until Ctrl-C [default address: 127.0.0.1:4478]
+    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, require_equals = true)]
+    pub(crate) dashboard: Option<Option<String>>,
+    #[command(flatten)]
+    pub(crate) network: NetworkArgs,
+}

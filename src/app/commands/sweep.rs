@@ -1,0 +1,140 @@
+//! `ffp2p sweep`: trains every combination of some settings, with the machines that join, and compares the runs.
+
+use super::shared::{
+    checks::thread_count,
+    dry_run::check_for_node,
+    error::CommandError,
+    event_sinks::event_sinks,
+    signals::Signals,
+    start_checks::{CheckedNode, check_nodes},
+};
+use crate::{
+    app::{
+        awake::stay_awake_while_busy,
+        cli::SweepArgs,
+        view::{layout::field, line},
+    },
+    data::{Source, counted},
+    env::Env,
+    events::{
+        Event, EventSink, Note, Topic, notes::note, report_parts::PlannedSettings, reports::Report,
+        settings_in_words,
+    },
+    job::{Job, Sweep, Venue, of_run},
+    node::{JoinError, Network, joining::network::Online},
+    system::private_seed,
+    text::duration,
+    train::{config::vary::read_sweep, prepare::dry_run::dry_run},
+};
+
+/// The width of the labels of a dry run, in a pipe.
+const WIDTH: usize = 10;
+
+pub(super) fn run(args: SweepArgs) -> Result<(), CommandError> {
+    let env = Env::process();
+    let node = &args.node;
+    let signals = if node.output.dry_run { None } else { Some(Signals::listen_as_node()?) };
+    let threads = thread_count(node.threads, 1)?;
+    let (config, axes) = read_sweep(node.spec.clone(), &args.vary)
+        .map_err(|error| CommandError::Usage(error.to_string()))?;
+    if axes.is_empty() {
+        let text = "name what is to vary, as in --vary lr=0.001,0.003; `ffp2p compare` shows an earlier sweep";
+        return Err(CommandError::Usage(text.to_owned()));
+    }
+    let job = Job {
+        shares_photos: args.share_photos,
+        shares_texts: args.share_texts,
+        ..node.job(config).threads(threads)
+    };
+    let CheckedNode { network, protocol, .. } = check_nodes(&job, node, node.store.as_slice())?;
+    let sweep = Sweep { job, axes };
+    if signals.is_none() {
+        print_dry_run(check_runs(&sweep)?, node.output.json);
+        return Ok(());
+    }
+    // Other data need no features and no trials, so preparing their runs is the check.
+    let jobs = sweep.jobs()?;
+    let has_work = |job: &Job| {
+        matches!(job.config.source(), Ok(Source::Folder { .. } | Source::Csv { .. }))
+            || job.config.settings.features.is_some()
+            || job.config.init.is_some()
+    };
+    if jobs.iter().any(|(job, _)| has_work(job)) {
+        check_runs(&sweep)?;
+    }
+
+    let mut network: Network = node.network.settle(network)?;
+    network.name = node.node_name.clone().unwrap_or(network.name);
+    let protocol = ffp2p_proto::Config { audit_seed: private_seed(), ..protocol };
+    let site = node.output.site(false)?;
+    let online = Online::start(env, &network)?;
+    stay_awake_while_busy();
+
+    let mut sink = event_sinks(node.output.view(), &node.output, site.clone(), false)?;
+    let venue = Venue { network: Some((&network, protocol, online.handle())), nice: node.nice };
+    let mut show = |comparison: &_| site.iter().for_each(|site| site.show_comparison(comparison));
+    let ended = sweep.run(env, &venue, &mut *sink, &mut show);
+    let (_, best) = ended.map_err(|error| {
+        if error.is_cancelled() { CommandError::Interrupted } else { error.into() }
+    })?;
+
+    let best = best.ok_or_else(|| {
+        CommandError::Failed("every run has diverged; their rows say what to lower".to_owned())
+    })?;
+    match &node.output.out {
+        Some(path) => {
+            best.save_in(env, path)?;
+            sink.on_event(&Event::Saved {
+                file: path.display().to_string(),
+                model: best.hash().to_string(),
+            });
+        }
+        None => note(
+            &mut *sink,
+            Note::about(
+                Topic::Next,
+                "`ffp2p export --out FILE` writes the best model, and --run ID another",
+            ),
+        ),
+    }
+    Ok(())
+}
+
+/// Takes each run through a dry run.
+fn check_runs(sweep: &Sweep) -> Result<Vec<PlannedSettings>, CommandError> {
+    let env = Env::process().remembering_data();
+    let mut runs = Vec::new();
+    for (job, settings) in sweep.jobs()? {
+        let config = job.config.clone().with_target_in_data()?;
+        let checked = dry_run(&env, config, None, &mut |_: &Event| ());
+        let (report, spec) = checked.map_err(|error| of_run(&settings, JoinError::from(error)))?;
+        spec.map_or(Ok(()), |spec| check_for_node(&job, &spec))?;
+        if report.test == 0 {
+            return Err(CommandError::Usage(crate::job::NO_TEST_SAMPLES.to_owned()));
+        }
+        runs.push(PlannedSettings { settings, seconds: report.seconds });
+    }
+    Ok(runs)
+}
+
+fn print_dry_run(runs: Vec<PlannedSettings>, json: bool) {
+    let seconds: Option<f64> = runs.iter().map(|run| run.seconds).sum();
+    if json {
+        return line(&Report::SweepDryRun { runs, seconds }.to_json());
+    }
+
+    let about = |seconds: Option<f64>| match seconds {
+        Some(seconds) => format!("about {}", duration(seconds.max(1.0))),
+        None => "unknown until the network is here".to_owned(),
+    };
+    for (at, PlannedSettings { settings, seconds }) in runs.iter().enumerate() {
+        let text = format!("{}: {}", settings_in_words(settings), about(*seconds));
+        field(if at == 0 { "runs" } else { "" }, WIDTH, &text);
+    }
+    field(
+        "time",
+        WIDTH,
+        &format!("{} for {} on this machine alone", about(seconds), counted(runs.len(), "run")),
+    );
+    field("next", WIDTH, "nothing was started; leave --dry-run out to train");
+}

@@ -1,0 +1,151 @@
+//! A comparison of runs as a table in text, and as CSV.
+
+use console::{Alignment, measure_text_width, pad_str};
+
+use crate::{
+    data::{Spreadsheet, counted, listed_names},
+    events::{ComparedGroup, ComparedRun, Comparison, score_in_words},
+    text::{shown, thousands},
+};
+
+const LEVEL_MARK: &str = "~";
+
+/// The table of the groups, the runs that have no score or with `all_runs` every run, and the verdict.
+pub(crate) fn table(comparison: &Comparison, all_runs: bool) -> String {
+    let Comparison { varied, groups, runs, metric, .. } = comparison;
+    let flags = Vec::from_iter(varied.iter().filter(|flag| *flag != "seed"));
+    let score = |value: Option<f64>| value.map_or("-".to_owned(), |it| score_in_words(metric, it));
+    let mut header = Vec::from_iter(flags.iter().map(|flag| (*flag).clone()));
+    header.extend(["runs", "validation", "spread", "test", "best run", ""].map(str::to_owned));
+
+    let mut rows = vec![header];
+    for group @ ComparedGroup { settings, scored, .. } in groups {
+        let mut row = Vec::from_iter(
+            flags.iter().map(|flag| settings.get(*flag).cloned().unwrap_or_default()),
+        );
+        let all = group.runs.len();
+        row.push(if *scored == all { all.to_string() } else { format!("{scored} of {all}") });
+        row.extend([group.validation, group.spread, group.test].map(score));
+        row.push(
+            group
+                .runs
+                .first()
+                .filter(|_| *scored > 0)
+                .map_or("-".to_owned(), |id| id.chars().take(8).collect()),
+        );
+        row.push(if group.within_noise { LEVEL_MARK } else { "" }.to_owned());
+        rows.push(row);
+    }
+
+    let mut lines = vec![comparison.progress_in_words()];
+    lines.extend(aligned(&rows, flags.len()));
+    let listed =
+        runs.iter().filter(|run| all_runs || (run.validation.is_none() && run.state != "waiting"));
+    lines.extend(listed.map(|run| run_line(run, Some(metric))));
+    lines.extend(verdict(comparison));
+    lines.join("\n")
+}
+
+/// The first `words` columns are set to the left.
+fn aligned(rows: &[Vec<String>], words: usize) -> Vec<String> {
+    let width = |column: usize| {
+        rows.iter().map(|row| measure_text_width(&shown(&row[column]))).max().unwrap_or(0)
+    };
+    let widths = Vec::from_iter((0..rows[0].len()).map(width));
+    let line = |row: &Vec<String>| {
+        let cells = row.iter().enumerate().map(|(column, cell)| {
+            let side = if column < words { Alignment::Left } else { Alignment::Right };
+            pad_str(&shown(cell), widths[column], side, None).into_owned()
+        });
+        Vec::from_iter(cells).join("  ").trim_end().to_owned()
+    };
+    rows.iter().map(line).collect()
+}
+
+/// A run's state or scores, and its machines. Without a `metric`, the scores are plain numbers.
+pub(super) fn run_line(run: &ComparedRun, metric: Option<&str>) -> String {
+    let in_words =
+        |score| metric.map_or_else(|| format!("{score:.4}"), |it| score_in_words(it, score));
+    let mut state = match (&run.reason, run.validation.zip(run.test)) {
+        (Some(reason), _) => return format!("{}: {reason}", run.label()),
+        (None, Some((validation, test))) => {
+            format!("validation {}, test {}", in_words(validation), in_words(test))
+        }
+        _ if run.percent % 100 > 0 => format!("{}, {} %", run.state, run.percent),
+        _ => run.state.clone(),
+    };
+    if !run.machines.is_empty() {
+        state += &format!(", on {}", listed_names(&run.machines));
+    }
+    format!("{}: {state}", run.label())
+}
+
+fn verdict(comparison: &Comparison) -> Vec<String> {
+    let Comparison { runs, groups, metric, best, .. } = comparison;
+    let Some((best, test)) = runs
+        .iter()
+        .find(|run| Some(&run.run) == best.as_ref())
+        .and_then(|run| Some((run, run.test?)))
+    else {
+        return Vec::new();
+    };
+
+    let name = match metric.as_str() {
+        "r2" => "R²",
+        "micro_f1" => "micro-F1",
+        other => other,
+    };
+    let mut lines = vec![format!(
+        "the best{} is {}: {name} {} on {} test samples; {} others chose it",
+        if comparison.complete { "" } else { " so far" },
+        best.label(),
+        score_in_words(metric, test),
+        thousands(comparison.test_samples.into()),
+        thousands(comparison.validation_samples.into()),
+    )];
+    let level = groups.iter().filter(|group| group.within_noise).count();
+    if level > 0 {
+        lines.push(format!(
+            "its lead over {} ({LEVEL_MARK}) is less than the noise of samples and seeds",
+            counted(level, "row")
+        ));
+    }
+    if !comparison.same_samples {
+        lines.push(
+            "these runs have different test samples, so their scores compare only roughly"
+                .to_owned(),
+        );
+    }
+    lines
+}
+
+/// A row for each run, the best first. The last columns are those of its group of seeds.
+pub(crate) fn as_csv(comparison: &Comparison) -> String {
+    let number = |value: Option<f64>| value.map(|value| value.to_string()).unwrap_or_default();
+    // Peers choose these texts, and none may run as a formula.
+    let text = |text: &str| Spreadsheet::text(text).into_owned();
+    let columns = "state metric validation test mean_validation spread mean_test within_noise model machines reason";
+    let mut header = vec!["run".to_owned()];
+    header.extend(comparison.varied.iter().map(|flag| text(flag)));
+    header.extend(columns.split(' ').map(str::to_owned));
+
+    // Without a byte order mark, because it goes to standard output.
+    let mut table = Spreadsheet::continued(b',');
+    table.row(header);
+    for group in &comparison.groups {
+        for id in &group.runs {
+            let Some(run) = comparison.runs.iter().find(|run| run.run == *id) else { continue };
+            let value = |flag| text(run.settings.get(flag).map_or("", String::as_str));
+            let mut row = vec![id.clone()];
+            row.extend(comparison.varied.iter().map(value));
+            row.extend([run.state.clone(), comparison.metric.clone()]);
+            row.extend(
+                [run.validation, run.test, group.validation, group.spread, group.test].map(number),
+            );
+            row.extend([group.within_noise.to_string(), run.model.clone().unwrap_or_default()]);
+            row.extend([&run.machines.join(" "), run.reason.as_deref().unwrap_or("")].map(text));
+            table.row(row);
+        }
+    }
+    String::from_utf8_lossy(&table.finish()).into_owned()
+}

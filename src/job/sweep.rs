@@ -1,0 +1,423 @@
+//! A sweep, from its settings to its comparison: alone, or with the machines that join.
+
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    thread::sleep,
+    time::{Duration, Instant},
+};
+
+use ffp2p_net::Machine;
+use ffp2p_proto::{BlobRef, Hash, sweep::MAX_RUNS};
+
+use super::{
+    JobError,
+    options::Job,
+    preparation::{Mode, PreparedJob},
+};
+use crate::{
+    backbone::blob_of,
+    cache::models::{keep_in_memory, keep_model, kept_model},
+    env::{Cancelled, Env},
+    events::{
+        Comparison, Event, EventSink, Note,
+        notes::note,
+        progress::{Gauge, Tracker},
+        settings_in_words,
+    },
+    model::{Model, ModelError, Which, baseline_file},
+    node::{
+        JoinError, Lan, Network,
+        joining::network::{JobRuntime, is_restricted, machine_identity, record_run},
+        open_network_warning,
+        sweep::{
+            Member, MemberOptions, Place, Plan, PlannedRun, Purpose, Reporter, Saved, SetFacts,
+            Settings, SweepInputs, check_runs,
+        },
+    },
+    spec::{Run, SpecBuilder},
+    store::kept::catalogue::{Catalogue, Entry, Role, Scope, Storage},
+    system::{
+        activity::Working,
+        control::CONTROL_POLL,
+        naming::{host_name, numbered},
+    },
+    train::{
+        config::{RunConfig, SpecArgsError},
+        prepare::{fine_tuning::late_fit::fit, record_seen},
+    },
+};
+
+/// With the comparison complete, the command waits this long for the next model to arrive or to be copied.
+const DELIVERY_PATIENCE: Duration = Duration::from_secs(120);
+
+pub(crate) const NO_TEST_SAMPLES: &str =
+    "a sweep needs test samples to compare its runs; raise --test-share";
+
+/// Trains a [`Job`] with every combination of some settings, and compares the runs.
+///
+/// Each run is the one that [`Job::train`] makes of its settings, and finished runs are reused.
+///
+/// ```
+/// use ffp2p::{Event, Job, Spec, Sweep};
+///
+/// let job = Job::new("digits:500+100").settings(Spec::builder().layers([784, 50]).epochs(1));
+/// let sweep = Sweep::new(job.in_memory())
+///     .vary([0.001, 0.003].map(|lr| Spec::builder().lr(lr)))
+///     .vary((1..=2).map(|seed| Spec::builder().seed(seed)));
+/// let (comparison, best) = sweep.train(|_: &Event| ())?;
+/// assert_eq!((comparison.runs.len(), comparison.groups.len()), (4, 2));
+/// assert_eq!(comparison.best, best.map(|model| model.spec.run_id().to_string()));
+/// # Ok::<_, ffp2p::JobError>(())
+/// ```
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct Sweep {
+    pub(crate) job: Job,
+    pub(crate) axes: Vec<Vec<RunConfig>>,
+}
+
+/// How the machine that asks for a sweep takes part in it.
+pub(crate) struct Venue<'a> {
+    /// `None` on one machine.
+    pub(crate) network: Option<(&'a Network, ffp2p_proto::Config, tokio::runtime::Handle)>,
+    pub(crate) nice: bool,
+}
+
+impl Sweep {
+    /// The most runs in a sweep.
+    pub const MAX_RUNS: usize = MAX_RUNS;
+
+    /// A sweep of only this job.
+    pub fn new(job: Job) -> Self {
+        Self { job, axes: Vec::new() }
+    }
+
+    /// Combines each run so far with each of these settings, which override the job's.
+    pub fn vary(mut self, values: impl IntoIterator<Item = SpecBuilder>) -> Self {
+        // One more than the most is enough to refuse it.
+        let values = values.into_iter().take(MAX_RUNS + 1);
+        self.axes
+            .push(values.map(|settings| RunConfig { settings, ..RunConfig::default() }).collect());
+        self
+    }
+
+    /// Trains all runs on this machine, as [`Job::train`]. Returns their comparison, and the best model unless all have diverged.
+    ///
+    /// # Errors
+    /// If any combination is wrong, there are too many, or the job is cancelled.
+    pub fn train(&self, sink: impl EventSink) -> Result<(Comparison, Option<Model>), JobError> {
+        let venue = Venue { network: None, nice: false };
+        let env = self.job.env()?.interruptible();
+        Ok(self.run(&env, &venue, &mut Tracker::new(Box::new(sink)), &mut |_| ())?)
+    }
+
+    /// As [`Sweep::train`], together with the machines that run `ffp2p join`. They get the data set. It blocks, so
+    /// asynchronous code calls it in `spawn_blocking`. The sweep's name comes from `lan`.
+    ///
+    /// # Errors
+    /// As [`Sweep::train`], and if the network cannot be started.
+    pub fn share(
+        &self,
+        lan: &Lan,
+        sink: impl EventSink,
+    ) -> Result<(Comparison, Option<Model>), JobError> {
+        let mut sweep = self.clone();
+        sweep.job.name.clone_from(&lan.run);
+        sweep.job.threads = sweep.job.threads.or(lan.threads);
+        sweep.job.may_download.get_or_insert(lan.may_download);
+
+        let runtime = JobRuntime::new()?;
+        let audit_percent = sweep.job.audit_percent;
+        let protocol = ffp2p_proto::Config { audit_percent, ..ffp2p_proto::Config::default() };
+        let venue = Venue {
+            network: Some((&lan.network, protocol, runtime.handle().clone())),
+            nice: false,
+        };
+        let env = sweep.job.env()?.interruptible();
+        Ok(sweep.run(&env, &venue, &mut Tracker::new(Box::new(sink)), &mut |_| ())?)
+    }
+
+    pub(crate) fn name(&self) -> String {
+        // The data's own name is that of the runs that `train` makes of them.
+        let of_data = || {
+            numbered(&self.job.config.run_name().unwrap_or_else(|| "digits".to_owned()), "sweep")
+        };
+        self.job.name.clone().unwrap_or_else(of_data)
+    }
+
+    /// The job of each run, and the values by which it differs. The last axis changes fastest.
+    pub(crate) fn jobs(&self) -> Result<Vec<(Job, Settings)>, JoinError> {
+        let count = self.axes.iter().map(Vec::len).fold(1, usize::saturating_mul);
+        if self.job.time.is_some() {
+            return Err(input(
+                "--time chooses the settings itself; leave it out, or use `ffp2p train`",
+            ));
+        } else if !(1..=MAX_RUNS).contains(&count) {
+            return Err(input(format!(
+                "these are {count} runs, and a sweep has 1 to {MAX_RUNS}; change the values of --vary"
+            )));
+        }
+
+        let mut combinations = vec![RunConfig::default()];
+        for axis in &self.axes {
+            let with = |so_far: &RunConfig| {
+                Vec::from_iter(axis.iter().map(|it| it.clone().or(so_far.clone())))
+            };
+            combinations = combinations.iter().flat_map(with).collect();
+        }
+        let jobs = combinations.into_iter().map(|varied| {
+            let settings = varied.by_flag();
+            let config = varied.or(self.job.config.clone());
+            let job = Job { config, name: Some(self.name()), ..self.job.clone() };
+            (job.with_out(self.job.out.clone()), settings)
+        });
+        Ok(jobs.collect())
+    }
+
+    /// Prepares the runs, and takes part until the comparison is complete. `show` gets each change of it.
+    pub(crate) fn run(
+        &self,
+        env: &Env,
+        venue: &Venue<'_>,
+        sink: &mut dyn EventSink,
+        show: &mut dyn FnMut(&Comparison),
+    ) -> Result<(Comparison, Option<Model>), JoinError> {
+        let member = self.start(env, venue, sink)?;
+        let _working = Working::new();
+        member.set_active(true);
+
+        let mut reporter = Reporter::default();
+        let mut delivery = (usize::MAX, Instant::now());
+        loop {
+            if let Some(comparison) = reporter.update(&member, sink) {
+                show(comparison);
+            }
+            if let Some(error) = member.take_failure() {
+                return Err(error);
+            } else if member.is_closed() {
+                return Err(Cancelled.into());
+            }
+
+            let left = if reporter.is_complete() { member.undelivered() } else { usize::MAX };
+            if left == 0 {
+                break;
+            } else if left != delivery.0 || left == usize::MAX {
+                if delivery.0 == usize::MAX && left != usize::MAX {
+                    note(sink, "exchanging the other models with the helpers; Ctrl-C skips that");
+                }
+                delivery = (left, Instant::now());
+            } else if delivery.1.elapsed() >= DELIVERY_PATIENCE {
+                break;
+            }
+            sleep(CONTROL_POLL);
+        }
+
+        let best = member.best().map(|run| member.local_model(run, Which::Best).ok_or(Cancelled));
+        let comparison = reporter.into_comparison().ok_or(Cancelled)?;
+        Catalogue::of(env).amend(&self.entry(member.plan(), venue), |entry| entry.percent = 100);
+        Ok((comparison, best.transpose()?.transpose()?))
+    }
+
+    fn entry(&self, plan: &Plan, venue: &Venue<'_>) -> Entry {
+        let network = venue.network.as_ref().map(|(network, ..)| *network);
+        let scope = Scope::new(self.job.store.as_deref(), network);
+        Entry {
+            access: network.map(|network| network.access_digest().to_string()),
+            ..plan.entry(Role::Asked, scope)
+        }
+    }
+
+    /// Prepares all runs, records the sweep, and starts this machine's member.
+    fn start(
+        &self,
+        env: &Env,
+        venue: &Venue<'_>,
+        sink: &mut dyn EventSink,
+    ) -> Result<Member, JoinError> {
+        let _runtime = venue.network.as_ref().map(|(.., runtime)| runtime.enter());
+        let network = venue.network.as_ref().map(|(network, ..)| *network);
+        let mut prepared = Prepared::default();
+        let mut first = self.prepare(&env.remembering_data(), network, &mut prepared, sink)?;
+        let Prepared { runs, sets, inputs } = prepared;
+        let protocol = venue.network.as_ref().map(|(_, protocol, _)| protocol.clone());
+        let space = protocol.clone().unwrap_or_default().copy_bytes;
+        let plan = Arc::new(Plan::new(self.name(), &runs, sets, space).map_err(input)?);
+
+        let catalogue = Catalogue::of(env);
+        let storage = Storage::from_flag(self.job.store.as_deref());
+        let saved = Saved::of(env, plan.id(), true).filter(|_| storage != Storage::Memory);
+        let draft = self.entry(&plan, venue);
+        let entry = match network {
+            Some(network) => {
+                catalogue.load_requests(&draft, env.requests());
+                if let Some(saved) = &saved {
+                    saved.enforce_guards(network.secret.is_some(), network.allowed.is_some())?;
+                }
+                let is_open = network.secret.is_none() && !is_restricted(env, network, plan.id());
+                if let Some(warning) = open_network_warning(&first.run, is_open) {
+                    note(sink, warning);
+                }
+                record_run(env, &catalogue, draft, first.ticket.take(), network, true)
+            }
+            None => catalogue.record(draft, first.ticket.take()),
+        };
+
+        let options = MemberOptions {
+            purpose: Purpose::Ask,
+            name: network.map_or_else(host_name, |network| network.name.clone()),
+            machine: network.map_or_else(
+                || machine_identity().unwrap_or_else(|_| Machine::new()),
+                |it| it.machine.clone(),
+            ),
+            network: network.cloned().zip(protocol),
+            threads: self.job.thread_count(env),
+            nice: venue.nice,
+            audit_percent: self.job.audit_percent,
+            place: match storage {
+                Storage::Default => Place::Kept(entry.stamp),
+                Storage::Folder(folder) => Place::Folder(folder.into()),
+                Storage::Memory => Place::Nowhere,
+            },
+            saved,
+            may_download: |_| false,
+        };
+        note(sink, plan.in_words());
+        let member = match &venue.network {
+            Some((.., runtime)) => runtime.block_on(async {
+                let member = Member::start(env, plan, options).await;
+                if let Some(announcement) = first.announcement.take() {
+                    announcement.end().await;
+                }
+                member
+            }),
+            None => Member::alone(env, plan, options),
+        }?;
+        member.set_inputs(inputs);
+        Saved::prune_asked(env);
+        Ok(member)
+    }
+
+    /// Returns the first job, which holds the sweep's place in the catalogue and its announcement.
+    fn prepare(
+        &self,
+        env: &Env,
+        network: Option<&Network>,
+        prepared: &mut Prepared,
+        sink: &mut dyn EventSink,
+    ) -> Result<PreparedJob, JoinError> {
+        let mut first = None;
+        let mut sink = LaterRuns { sink, is_first: true };
+        for (job, settings) in self.jobs()? {
+            let mode = match network {
+                Some(network) if first.is_none() => Mode::Node(network),
+                Some(network) => Mode::Project(network),
+                None => Mode::Alone,
+            };
+            let added = job.prepare(env, mode, &mut sink).and_then(|ready| {
+                job.check_spec(&ready.run.spec, network.is_some())?;
+                prepared.add(env, &ready.run, &settings, sink.sink)?;
+                Ok(ready)
+            });
+            first.get_or_insert(added.map_err(|error| of_run(&settings, error))?);
+            sink.is_first = false;
+        }
+        first.ok_or_else(|| Cancelled.into())
+    }
+}
+
+fn input(text: impl Into<String>) -> JoinError {
+    JoinError::Input(text.into())
+}
+
+/// Says which combination a wrong setting belongs to.
+pub(crate) fn of_run(settings: &Settings, error: JoinError) -> JoinError {
+    if settings.is_empty() || !matches!(error, JoinError::Spec(SpecArgsError::Spec(_))) {
+        return error;
+    }
+    input(format!("with {}: {error}", settings_in_words(settings)))
+}
+
+/// The runs that are prepared so far.
+#[derive(Default)]
+struct Prepared {
+    runs: Vec<PlannedRun>,
+    sets: BTreeMap<String, SetFacts>,
+    inputs: SweepInputs,
+}
+
+impl Prepared {
+    fn add(
+        &mut self,
+        env: &Env,
+        run: &Run,
+        settings: &Settings,
+        sink: &mut dyn EventSink,
+    ) -> Result<(), JoinError> {
+        if let Some(same) = self.runs.iter().find(|other| other.spec == run.spec) {
+            let [one, other] = [settings, &same.settings].map(settings_in_words);
+            note(sink, format!("{one} gives the same run as {other}, and is left out"));
+            return Ok(());
+        }
+        if !self.sets.contains_key(&run.spec.data) {
+            let facts = SetFacts::of(&run.data).ok_or_else(|| input(NO_TEST_SAMPLES))?;
+            self.sets.insert(run.spec.data.clone(), facts);
+        }
+
+        let planned = PlannedRun {
+            spec: run.spec.clone(),
+            settings: settings.clone(),
+            quick: keep_quick_model(env, run)?,
+        };
+        record_seen(env, run);
+        self.inputs.add(env, &planned, run.clone());
+        self.runs.push(planned);
+        check_runs(&self.runs).map_err(input)
+    }
+}
+
+/// Caches a tuning's quick model under its hash, so that members can fetch it. One that was left to a node is fitted here.
+fn keep_quick_model(env: &Env, run: &Run) -> Result<Option<BlobRef>, JoinError> {
+    if run.spec.baseline().is_none() {
+        return Ok(None);
+    }
+    let fitted = || {
+        let inputs = kept_model(env, blob_of(run.spec.late_fit_inputs()?))?;
+        fit(env, run, &inputs, &env.pool(), &|_, _, _| env.check()).ok()
+    };
+    let file = baseline_file(env, &run.spec).or_else(fitted);
+    env.check()?;
+    let file = file.ok_or(ModelError::NoQuickModel)?;
+
+    let blob = BlobRef { hash: Hash::of(&file), size: file.len() as u64 };
+    if kept_model(env, blob).is_none() && keep_model(env, blob, &file).is_err() {
+        keep_in_memory(env, blob.hash, file);
+    }
+    Ok(Some(blob))
+}
+
+/// Passes on all that the first run's preparation reports, and of the others only what shows that work goes on.
+struct LaterRuns<'a> {
+    sink: &'a mut dyn EventSink,
+    is_first: bool,
+}
+
+impl EventSink for LaterRuns<'_> {
+    fn on_event(&mut self, event: &Event) {
+        if self.is_first
+            || matches!(event, Event::Stage(_) | Event::Fetching { .. } | Event::Waiting { .. })
+        {
+            self.sink.on_event(event);
+        }
+    }
+
+    fn take_note(&mut self, note: Note) {
+        if self.is_first {
+            self.sink.take_note(note);
+        }
+    }
+
+    fn gauge(&self) -> Gauge {
+        self.sink.gauge()
+    }
+}

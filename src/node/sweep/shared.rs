@@ -1,0 +1,368 @@
+//! What the thread and the tasks of a member share, and the steps that change it.
+//!
+//! Rule: nothing slow happens under the lock of the state.
+
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use ffp2p_net::{Handle, Progress};
+use ffp2p_proto::{
+    Hash, NodeId, Time,
+    requests::MachineKey,
+    sweep::{Course, DONE, Options, Sweep, Transfer, Work},
+};
+use parking_lot::{Mutex, MutexGuard};
+use tokio::{runtime, time::sleep};
+
+use super::{
+    exchange::{Bulletin, TICK},
+    inputs::Inputs,
+    member::{MemberOptions, Purpose},
+    outcome::{Outcome, Record, Statement},
+    plan::Plan,
+    saved::{Results, Saved},
+    shelf::{Set, Shelf},
+    state::State,
+};
+use crate::{
+    env::Env,
+    model::{Model, ModelError, SplitScore, Which},
+    node::JoinError,
+    spec::Run,
+    system::{pool::Pool, private_seed},
+};
+
+/// New results reach the disk at most this often, unless they are this machine's own.
+const SAVE_INTERVAL: Duration = Duration::from_secs(2);
+
+pub(super) struct Shared {
+    pub(super) env: Env,
+    pub(super) plan: Arc<Plan>,
+    pub(super) options: MemberOptions,
+    pub(super) me: NodeId,
+    pub(super) shelf: Shelf,
+    /// The quick model that was served last.
+    pub(super) quick_file: Mutex<Option<(Hash, Bytes)>>,
+    net: Option<(Handle, runtime::Handle)>,
+    inputs: Mutex<Option<Arc<Inputs>>>,
+    state: Mutex<State>,
+    /// When the results were last written, and their revision.
+    saved: Mutex<(Instant, u64)>,
+    is_on_disk: bool,
+    is_active: AtomicBool,
+    is_settled: AtomicBool,
+    is_closed: AtomicBool,
+    began: Instant,
+}
+
+impl Shared {
+    pub(super) fn new(
+        env: &Env,
+        plan: Arc<Plan>,
+        options: MemberOptions,
+        net: Option<Handle>,
+    ) -> Self {
+        let machine = options.machine.id().key();
+        let me = net.as_ref().map_or(NodeId(machine), Handle::id);
+        let sweep = Sweep::new(
+            plan.facts(),
+            Options {
+                me,
+                machine,
+                audit_percent: options.audit_percent,
+                audit_seed: private_seed(),
+                replicas: options.network.as_ref().map_or(0, |(_, protocol)| protocol.replicas),
+                kept_models: plan.kept_models(),
+                collects: options.purpose == Purpose::Ask,
+            },
+        );
+        let mut shared = Self {
+            env: env.uninterruptible(),
+            shelf: Shelf::new(env, Arc::clone(&plan), options.place.clone()),
+            plan,
+            options,
+            me,
+            quick_file: Mutex::default(),
+            net: net.map(|net| (net, runtime::Handle::current())),
+            inputs: Mutex::default(),
+            state: Mutex::new(State::new(sweep)),
+            saved: Mutex::new((Instant::now(), u64::MAX)),
+            is_on_disk: false,
+            is_active: AtomicBool::new(false),
+            is_settled: AtomicBool::new(false),
+            is_closed: AtomicBool::new(false),
+            began: Instant::now(),
+        };
+        shared.restore();
+        shared
+    }
+
+    /// Reads the results and finds the checkpoints that the disk has. The user's earlier sweeps count too.
+    fn restore(&mut self) {
+        let MemberOptions { purpose, saved, .. } = &self.options;
+        let Some(saved) = saved else { return };
+        let own = saved.results();
+        let earlier =
+            if *purpose == Purpose::Ask { Saved::all(&self.env, true) } else { Vec::new() };
+        let earlier = earlier.iter().filter(|other| *other != saved).filter_map(Saved::results);
+
+        let mut made = BTreeSet::new();
+        for (is_own, results) in
+            own.into_iter().map(|it| (true, it)).chain(earlier.map(|it| (false, it)))
+        {
+            for machine in results.banned {
+                self.state().sweep.claims_mut().ban(machine);
+            }
+            for record in results.records {
+                self.add_record(record);
+            }
+            if is_own {
+                made = results.made;
+            }
+        }
+        if *purpose == Purpose::Look {
+            return;
+        }
+
+        for run in self.plan.numbers() {
+            let is_ours = *purpose == Purpose::Help || made.contains(&run);
+            if let Some(parcel) = self.shelf.restore(run, is_ours) {
+                self.state()
+                    .sweep
+                    .set_held(run, Some(parcel.held(&self.plan.spec(run).run_plan())));
+            }
+        }
+        match saved.write_plan(&self.plan) {
+            Ok(()) => self.is_on_disk = true,
+            Err(error) => self
+                .state()
+                .note(format!("the results of this sweep are not kept on disk: {error}")),
+        }
+        self.save();
+    }
+
+    pub(super) fn save(&self) {
+        let Some(saved) =
+            self.options.saved.as_ref().filter(|_| self.options.purpose != Purpose::Look)
+        else {
+            return;
+        };
+        let mut last = self.saved.lock();
+        let state = self.state();
+        let (records, banned) = (state.records(), state.sweep.claims().banned().clone());
+        *last = (Instant::now(), state.revision());
+        drop(state);
+
+        let results =
+            Results { place: self.options.place.clone(), records, banned, made: self.shelf.made() };
+        if let Err(error) = saved.write_results(&results) {
+            tracing::debug!(%error, "the results of a sweep are not kept");
+        }
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock()
+    }
+
+    /// The state. A member that only looks goes by the verdicts of the others, once it has heard them.
+    pub(super) fn judged(&self) -> MutexGuard<'_, State> {
+        let mut state = self.state();
+        if self.options.purpose == Purpose::Look && self.is_settled() {
+            state.sweep.adopt_bans();
+        }
+        state
+    }
+
+    pub(super) fn now(&self) -> Time {
+        Time(self.began.elapsed().as_millis() as u64)
+    }
+
+    pub(super) fn net(&self) -> Option<&Handle> {
+        self.net.as_ref().map(|(net, _)| net)
+    }
+
+    pub(super) fn inputs(&self) -> Option<Arc<Inputs>> {
+        self.inputs.lock().clone()
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.is_closed.load(Relaxed) || self.env.control().is_cancelled()
+    }
+
+    pub(super) fn close(&self) {
+        self.is_closed.store(true, Relaxed);
+    }
+
+    /// Whether its folder has been deleted: by `ffp2p runs rm`, or to make room.
+    pub(super) fn is_removed(&self) -> bool {
+        self.is_on_disk && self.options.saved.as_ref().is_some_and(|saved| !saved.exists())
+    }
+
+    pub(super) fn set_inputs(&self, inputs: Option<Inputs>) {
+        *self.inputs.lock() = inputs.map(Arc::new);
+    }
+
+    pub(super) fn set_active(&self, is_active: bool) {
+        self.is_active.store(is_active, Relaxed);
+    }
+
+    pub(super) fn is_settled(&self) -> bool {
+        self.is_settled.load(Relaxed)
+    }
+
+    pub(super) fn settle(&self) {
+        self.is_settled.store(true, Relaxed);
+    }
+
+    /// The state, after it has learnt whether this machine takes work now.
+    fn ready(&self) -> MutexGuard<'_, State> {
+        let is_ready = self.is_active.load(Relaxed)
+            && self.is_settled.load(Relaxed)
+            && self.inputs().is_some()
+            && !self.env.is_paused()
+            && !self.is_closed();
+        let mut state = self.state();
+        state.sweep.set_ready(is_ready);
+        state
+    }
+
+    /// Waits on the worker's thread for work on the network; `None` if the member is closed first.
+    pub(super) fn block_on<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        let (_, runtime) = self.net.as_ref()?;
+        runtime.block_on(async {
+            let closing = async {
+                while !self.is_closed() {
+                    sleep(TICK).await;
+                }
+            };
+            tokio::select! {
+                result = work => Some(result),
+                () = closing => None,
+            }
+        })
+    }
+
+    pub(super) fn add_record(&self, record: Record) {
+        let opened = record.open(&self.plan);
+        self.state().add_record(record, opened);
+    }
+
+    pub(super) fn set_peer(&self, id: NodeId, machine: MachineKey, bulletin: Bulletin) {
+        self.state().set_peer(id, machine, bulletin, self.now());
+    }
+
+    pub(super) fn bulletin(&self) -> Bulletin {
+        self.ready().bulletin(&self.options.name)
+    }
+
+    pub(super) fn progress(&self) -> Progress {
+        self.state().progress(&self.plan)
+    }
+
+    pub(super) fn take_work(&self) -> Option<Work> {
+        self.ready().sweep.take_work(self.now())
+    }
+
+    pub(super) fn advance(&self, permille: u16) -> Course {
+        self.tidy();
+        self.ready().sweep.advance(permille, self.now())
+    }
+
+    pub(super) fn end_work(&self, work: Work, failure: Option<JoinError>) {
+        let run = work.run();
+        let stored = self.shelf.lend(run).map(|it| it.held(&self.plan.spec(run).run_plan()));
+        let mut state = self.state();
+        state.sweep.set_held(run, stored);
+        state.end_work(failure, self.now());
+    }
+
+    pub(super) fn next_transfer(&self) -> Option<Transfer> {
+        self.inputs().filter(|_| !self.env.is_paused())?;
+        self.state().sweep.next_transfer(self.now())
+    }
+
+    /// Deletes surplus checkpoints, and saves new results.
+    pub(super) fn tidy(&self) {
+        let surplus = self.state().sweep.surplus();
+        for run in surplus {
+            self.state().sweep.set_held(run, None);
+            self.shelf.remove(run);
+        }
+        let (at, revision) = *self.saved.lock();
+        if at.elapsed() >= SAVE_INTERVAL && revision != self.state().revision() {
+            self.save();
+        }
+    }
+
+    pub(super) fn run(&self, run: u16) -> Result<Run, JoinError> {
+        let inputs = self.inputs().unwrap_or_default();
+        inputs.run(&self.env, &self.plan.runs()[usize::from(run)])
+    }
+
+    pub(super) fn assemble(&self, run: u16, set: &Set, which: Which) -> Result<Model, ModelError> {
+        let spec = self.plan.spec(run);
+        let steps = spec.network.steps;
+        Model::assemble(&self.env, spec, steps, Vec::new(), which, |shard| {
+            let mut checkpoints = set.parcel.checkpoints.iter();
+            set.blob(&checkpoints.find(|it| (it.shard, it.step) == (shard, steps))?.blob.hash)
+                .cloned()
+        })
+    }
+
+    /// Scores the last checkpoints of a run.
+    pub(super) fn score(&self, run: u16, set: &Set, pool: &Pool) -> Result<Outcome, JoinError> {
+        let Run { data, .. } = self.run(run)?;
+        let model = self.assemble(run, set, Which::Best)?;
+        let score =
+            pool.inside(|| SplitScore::of(&self.env, &model, &data, self.plan.parts(run), pool));
+        let score = score.map_err(|error| JoinError::Input(error.to_string()))?;
+        data.check().map_err(|error| JoinError::Input(error.to_string()))?;
+        Ok(Outcome::Done { model: model.hash().to_string(), score })
+    }
+
+    pub(super) fn keep(&self, run: u16, set: &Set) {
+        let written = self.shelf.keep(run, set);
+        let mut state = self.state();
+        state.sweep.set_held(run, Some(set.parcel.held(&self.plan.spec(run).run_plan())));
+        if let Err(error) = written {
+            state.note_once(format!("{error}; such checkpoints last only until this command ends"));
+        }
+    }
+
+    /// Keeps a fetched set if it is still wanted.
+    pub(super) fn keep_copy(&self, run: u16, set: &Set) -> bool {
+        let is_wanted = self.state().wants(run, &set.parcel.held(&self.plan.spec(run).run_plan()));
+        if is_wanted {
+            self.keep(run, set);
+        }
+        is_wanted
+    }
+
+    /// Offers the progress of this machine's run to its peers.
+    pub(super) fn offer(&self, run: u16, set: Arc<Set>) {
+        let held = set.parcel.held(&self.plan.spec(run).run_plan());
+        self.shelf.set_latest(Some((run, set)));
+        self.state().sweep.set_held(run, Some(held));
+    }
+
+    /// Signs a result. A teammate's claim that says the same is enough.
+    pub(super) fn publish(&self, run: u16, statement: Statement) {
+        let mut state = self.state();
+        state.sweep.advance(DONE, self.now());
+        let scores = statement.outcome.digest();
+        state.found_scores(run, statement.checkpoints, scores);
+        let is_known = state.sweep.claims().result(run).is_some_and(|it| it.scores == scores);
+        drop(state);
+        if !is_known || statement.sources.is_none() {
+            self.add_record(Record::sign(&statement, &self.options.machine));
+            self.save();
+        }
+    }
+}

@@ -1,0 +1,290 @@
+//! The thread on which a member trains and checks runs, with the sequential reference.
+
+use std::{
+    sync::Arc,
+    thread,
+    time::{Duration, Instant},
+};
+
+use ffp2p_proto::{
+    Hash, RunPlan,
+    sweep::{Course, DONE, Transfer, Work},
+};
+
+use super::{
+    copying::{accept, fetch_set},
+    exchange::TICK,
+    outcome::{Curve, DIVERGED, Outcome, Statement},
+    shared::Shared,
+    shelf::{Parcel, Set, permille},
+    team,
+};
+use crate::{
+    model::{Which, eval_event, main_score, score},
+    node::JoinError,
+    spec::Run,
+    system::{activity::Working, pool::Pool},
+    train::{diverged::Diverged, schedule::Schedule, sequential::Sequential},
+};
+
+/// The progress of a run is stored at the end of a chapter, but not more often than this.
+const STORE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Why a training has given no model.
+pub(super) enum Stop {
+    Yielded,
+    Diverged(Diverged),
+    Failed(JoinError),
+}
+
+impl<E: Into<JoinError>> From<E> for Stop {
+    fn from(error: E) -> Self {
+        Self::Failed(error.into())
+    }
+}
+
+/// Works until the member is closed.
+pub(super) fn run(shared: &Shared) {
+    let pool = Pool::with(shared.options.threads, shared.options.nice);
+    while !shared.is_closed() {
+        shared.tidy();
+        // Without a network, no other task scores the model that an earlier command has left.
+        if shared.net().is_none()
+            && let Some(transfer) = shared.next_transfer()
+        {
+            accept(shared, transfer, None);
+        }
+        let Some(work) = shared.take_work() else {
+            thread::sleep(TICK);
+            continue;
+        };
+
+        let _working = Working::new();
+        let failure = perform(shared, &pool, work).err();
+        shared.shelf.set_latest(None);
+        shared.end_work(work, failure);
+    }
+}
+
+fn perform(shared: &Shared, pool: &Pool, work: Work) -> Result<(), JoinError> {
+    let number = work.run();
+    let run = shared.run(number)?;
+    let mut training = Training {
+        shared,
+        pool,
+        number,
+        plan: run.spec.run_plan(),
+        run,
+        origin: Parcel::default(),
+        is_whole: true,
+    };
+    let ended = match work {
+        Work::Probe(_) => return training.probe().map(drop).or_else(Stop::into_failure),
+        Work::Audit(_) => training.train(None, false),
+        Work::Team(_) => training.with_team(None),
+        Work::Train(_) => training.furthest().and_then(|start| training.train(start, true)),
+    };
+    // A file that has vanished also looks like a divergence.
+    training.run.data.check().map_err(|error| JoinError::Input(error.to_string()))?;
+
+    let (checkpoints, outcome) = match ended {
+        Ok(set) => {
+            let outcome = shared.score(number, &set, pool)?;
+            shared.keep(number, &set);
+            (set.parcel.digest(&training.plan), outcome)
+        }
+        Err(Stop::Diverged(diverged)) => (DIVERGED, Outcome::diverged(&diverged.to_string())),
+        Err(stop) => return stop.into_failure(),
+    };
+    let Parcel { first, sources, curve, .. } = training.origin;
+    shared.publish(
+        number,
+        Statement {
+            run: shared.plan.run_id(number),
+            parts: shared.plan.parts(number).digest(),
+            machine_name: shared.options.name.clone(),
+            first,
+            checkpoints,
+            sources: (!training.is_whole).then_some(sources),
+            outcome,
+            curve,
+        },
+    );
+    Ok(())
+}
+
+impl Stop {
+    fn into_failure(self) -> Result<(), JoinError> {
+        match self {
+            Self::Failed(error) => Err(error),
+            Self::Yielded | Self::Diverged(_) => Ok(()),
+        }
+    }
+}
+
+struct Training<'a> {
+    shared: &'a Shared,
+    pool: &'a Pool,
+    number: u16,
+    run: Run,
+    plan: RunPlan,
+    /// What is known of the checkpoints so far.
+    origin: Parcel,
+    /// Whether all steps were made here, in one go.
+    is_whole: bool,
+}
+
+impl Training<'_> {
+    fn sequential(&self) -> Result<Sequential, Stop> {
+        let schedule = Schedule::new_in(&self.shared.env, &self.run, self.shared.options.threads);
+        let schedule = schedule.map_err(|error| JoinError::Input(error.to_string()))?;
+        Ok(Sequential::new(self.run.spec.clone(), schedule))
+    }
+
+    /// Trains a chapter, or the rest of it. Returns how the work goes on.
+    fn chapter(&self, sequential: &mut Sequential, chapter: u64) -> Result<Course, Stop> {
+        let mut course = Course::GoOn;
+        let mut asked = Instant::now();
+        let mut proceed = |steps: &[u64]| {
+            if asked.elapsed() >= TICK {
+                asked = Instant::now();
+                let done = steps.iter().sum::<u64>() / steps.len() as u64;
+                course = self.shared.advance(permille(done, self.plan.steps).min(DONE - 1));
+            }
+            course != Course::Yield
+        };
+        let trained =
+            self.pool.inside(|| sequential.chapter_while(chapter, self.pool, &mut proceed));
+        Ok(if trained.map_err(Stop::Diverged)?.is_some() { course } else { Course::Yield })
+    }
+
+    /// Trains the first chapter, and returns the digest of its checkpoints.
+    fn probe(&self) -> Result<Hash, Stop> {
+        let mut sequential = self.sequential()?;
+        let first = match self.chapter(&mut sequential, 0) {
+            Ok(_) if sequential.step() != Some(self.plan.chapter_start(1)) => {
+                return Err(Stop::Yielded);
+            }
+            Ok(_) => Set::new(sequential.checkpoints(), &self.origin).parcel.digest(&self.plan),
+            Err(Stop::Diverged(_)) => DIVERGED,
+            Err(stop) => return Err(stop),
+        };
+        self.run.data.check().map_err(|error| JoinError::Input(error.to_string()))?;
+        self.shared.state().found_first(self.number, first);
+        Ok(first)
+    }
+
+    /// The furthest checkpoints of the run, from this machine or from a peer.
+    fn furthest(&self) -> Result<Option<Set>, Stop> {
+        let (shared, run) = (self.shared, self.number);
+        let state = shared.state();
+        let own = state.sweep.held(run).filter(|held| state.may_resume(run, held));
+        let own = own.map_or(0, |held| held.permille);
+        let holder = state.sweep.holder(run, shared.now()).filter(|(theirs, _)| *theirs > own);
+        drop(state);
+
+        if let Some((_, from)) = holder {
+            let transfer = Transfer { run, from, is_urgent: true };
+            let fetched = shared.block_on(fetch_set(shared, transfer)).ok_or(Stop::Yielded)?;
+            shared.state().sweep.end_transfer(transfer, fetched.is_none(), shared.now());
+            if fetched.is_some() {
+                return Ok(fetched);
+            }
+        }
+        Ok(shared.shelf.read(run).filter(|_| own > 0))
+    }
+
+    /// Resumes from `start`, unless its first chapter is false or its bytes are no checkpoints.
+    fn resume(&mut self, start: Option<Set>) -> Result<Sequential, Stop> {
+        let mut sequential = self.sequential()?;
+        let Some(start) = start else { return Ok(sequential) };
+        let Parcel { first, sources, .. } = &start.parcel;
+        let me = self.shared.options.machine.id().key();
+        let is_foreign = sources.iter().any(|source| *source != me);
+        if is_foreign && self.shared.options.audit_percent > 0 && *first != Some(self.probe()?) {
+            return Ok(sequential);
+        }
+
+        if sequential.resume(&start.checkpoints()) > 0 {
+            self.origin = start.parcel;
+            self.is_whole = false;
+        }
+        Ok(sequential)
+    }
+
+    /// Trains to the end. Progress that `is_shared` is stored, and offered to peers.
+    fn train(&mut self, mut start: Option<Set>, is_shared: bool) -> Result<Set, Stop> {
+        // A model needs no schedule, and its store may lack the tables that only a resumption needs.
+        if let Some(set) = start.take_if(|it| it.parcel.step(&self.plan) == self.plan.steps) {
+            if self.shared.assemble(self.number, &set, Which::Tuned).is_ok() {
+                self.origin = Parcel { first: None, ..set.parcel.clone() };
+                self.origin.add_source(self.shared.options.machine.id().key());
+                self.is_whole = false;
+                return Ok(Set { parcel: self.origin.clone(), ..set });
+            }
+            self.shared.shelf.forget(self.number);
+        }
+
+        let mut sequential = self.resume(start)?;
+        self.origin.add_source(self.shared.options.machine.id().key());
+        self.shared.advance(permille(sequential.step().unwrap_or(0), self.plan.steps));
+        let mut stored = Instant::now();
+        let mut latest = None;
+        while let Some(from) = sequential.step() {
+            let course = self.chapter(&mut sequential, self.plan.chapter_of(from))?;
+            let end = self.plan.chapter_end(from);
+            let is_chapter_done = sequential.step() == Some(end);
+            if is_chapter_done {
+                self.score_epochs(&sequential, end);
+            }
+
+            let checkpoints = sequential.checkpoints();
+            if !checkpoints.is_empty() {
+                let mut set = Set::new(checkpoints, &self.origin);
+                if from == 0 && is_chapter_done {
+                    set.parcel.first = Some(set.parcel.digest(&self.plan));
+                    self.origin.first = set.parcel.first;
+                }
+                if sequential.step() == Some(self.plan.steps) {
+                    return Ok(set);
+                }
+                latest = Some(Arc::new(set)).filter(|_| is_shared);
+            }
+
+            if let Some(set) = &latest {
+                if course != Course::GoOn || stored.elapsed() >= STORE_INTERVAL {
+                    self.shared.keep(self.number, set);
+                    stored = Instant::now();
+                }
+                self.shared.offer(self.number, Arc::clone(set));
+            }
+            if course == Course::Yield {
+                break;
+            } else if course == Course::Share && self.shared.net().is_some() {
+                drop(sequential);
+                self.shared.state().sweep.open_team();
+                return self.with_team(latest);
+            }
+        }
+        Err(Stop::Yielded)
+    }
+
+    fn score_epochs(&mut self, sequential: &Sequential, step: u64) {
+        let Run { spec, data, .. } = &self.run;
+        for epoch in self.plan.epochs_ending(step).filter(|it| Curve::has_point(*it, spec.epochs)) {
+            let Ok((found, _)) =
+                score(&self.shared.env, &mut sequential.network(), spec, data, epoch, self.pool);
+            if let Some((epoch, value)) = main_score(&eval_event(spec, &found)) {
+                self.origin.curve.push(epoch, value);
+            }
+        }
+        self.shared.state().curve = self.origin.curve.clone();
+    }
+
+    fn with_team(&mut self, start: Option<Arc<Set>>) -> Result<Set, Stop> {
+        self.is_whole = false;
+        let set = team::train(self.shared, self.number, &self.run, start.as_deref(), &self.origin)?;
+        self.origin = set.parcel.clone();
+        Ok(set)
+    }
+}
