@@ -27,6 +27,7 @@ mod commands {
     mod real_sizes;
     mod screens;
     mod stores;
+    pub(crate) mod sweeps;
     pub(crate) mod tasks;
     mod terminal;
     mod tuning;
@@ -44,6 +45,7 @@ mod lan {
     mod meeting;
     mod next_day;
     mod overnight;
+    mod sweeps;
     mod transfers;
 }
 

@@ -147,3 +147,23 @@ fn a_forged_quick_model_is_replaced() {
     };
     assert!(stored("of-helper") == stored("of-alone"));
 }
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_helper_trains_the_tunings_of_a_sweep_with_their_quick_models() {
+    let folder = weights_and_photos();
+    let folder = folder.path();
+    let _helper = join(folder, "helper", "--json --wait --node-name=helper");
+    let line = format!("sweep --no-mdns --threads=1 --store=none {} --vary=seed=1..2", flags());
+    let mut owner = Node::start(on(folder, "owner", &Vec::from_iter(line.split(' '))));
+    owner.wait_for("its list of runs", says("has 2 runs"));
+    owner.signal("-USR1");
+
+    let found = owner
+        .wait_for("a result", |event| event["machines"][0] == "helper" && event["state"] == "done");
+    owner.signal("-USR2");
+    assert_eq!(owner.wait("comparison")["complete"], true);
+    let seed = found["settings"]["seed"].as_str().unwrap();
+    let alone = run(folder, "owner", &format!("train {} --seed={seed}", flags()));
+    assert_eq!(last(&alone, "done")["model"], found["model"]);
+}

@@ -123,7 +123,9 @@ impl Printer {
     #[expect(clippy::wildcard_enum_match_arm, reason = "other events only have a sentence")]
     fn apply(&mut self, event: &Event, now: f64) {
         self.board.apply(event, now);
-        if let Some(brief) = &mut self.brief {
+        // A table must not be wrapped like a sentence.
+        if let Some(brief) = self.brief.as_mut().filter(|_| !matches!(event, Event::Comparison(_)))
+        {
             self.compact.apply(event);
             for line in brief.apply(event) {
                 self.pending += &line.render(columns());

@@ -27,7 +27,7 @@ use crate::{
     train::{diverged::Diverged, schedule::Schedule, sequential::Sequential},
 };
 
-/// The progress of a run is stored at the end of a chapter, but not more often than this.
+/// The progress of a run is stored and offered at the end of a chapter, but not more often than this.
 const STORE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Why a training has given no model.
@@ -77,6 +77,7 @@ fn perform(shared: &Shared, pool: &Pool, work: Work) -> Result<(), JoinError> {
         run,
         origin: Parcel::default(),
         is_whole: true,
+        asked: Instant::now(),
     };
     let ended = match work {
         Work::Probe(_) => return training.probe().map(drop).or_else(Stop::into_failure),
@@ -132,6 +133,8 @@ struct Training<'a> {
     origin: Parcel,
     /// Whether all steps were made here, in one go.
     is_whole: bool,
+    /// When the sweep was last asked how the work goes on.
+    asked: Instant,
 }
 
 impl Training<'_> {
@@ -142,24 +145,23 @@ impl Training<'_> {
     }
 
     /// Trains a chapter, or the rest of it. Returns how the work goes on.
-    fn chapter(&self, sequential: &mut Sequential, chapter: u64) -> Result<Course, Stop> {
+    fn chapter(&mut self, sequential: &mut Sequential, chapter: u64) -> Result<Course, Stop> {
         let mut course = Course::GoOn;
-        let mut asked = Instant::now();
+        let Self { shared, pool, plan, asked, .. } = self;
         let mut proceed = |steps: &[u64]| {
             if asked.elapsed() >= TICK {
-                asked = Instant::now();
+                *asked = Instant::now();
                 let done = steps.iter().sum::<u64>() / steps.len() as u64;
-                course = self.shared.advance(permille(done, self.plan.steps).min(DONE - 1));
+                course = shared.advance(permille(done, plan.steps).min(DONE - 1));
             }
             course != Course::Yield
         };
-        let trained =
-            self.pool.inside(|| sequential.chapter_while(chapter, self.pool, &mut proceed));
+        let trained = pool.inside(|| sequential.chapter_while(chapter, *pool, &mut proceed));
         Ok(if trained.map_err(Stop::Diverged)?.is_some() { course } else { Course::Yield })
     }
 
     /// Trains the first chapter, and returns the digest of its checkpoints.
-    fn probe(&self) -> Result<Hash, Stop> {
+    fn probe(&mut self) -> Result<Hash, Stop> {
         let mut sequential = self.sequential()?;
         let first = match self.chapter(&mut sequential, 0) {
             Ok(_) if sequential.step() != Some(self.plan.chapter_start(1)) => {
@@ -238,6 +240,11 @@ impl Training<'_> {
                 self.score_epochs(&sequential, end);
             }
 
+            let is_first_or_last = from == 0 || end == self.plan.steps;
+            if course == Course::GoOn && !is_first_or_last && stored.elapsed() < STORE_INTERVAL {
+                continue;
+            }
+
             let checkpoints = sequential.checkpoints();
             if !checkpoints.is_empty() {
                 let mut set = Set::new(checkpoints, &self.origin);
@@ -252,12 +259,13 @@ impl Training<'_> {
             }
 
             if let Some(set) = &latest {
+                // Most runs are short, and only their end is worth the disk.
                 if course != Course::GoOn || stored.elapsed() >= STORE_INTERVAL {
                     self.shared.keep(self.number, set);
-                    stored = Instant::now();
                 }
                 self.shared.offer(self.number, Arc::clone(set));
             }
+            stored = Instant::now();
             if course == Course::Yield {
                 break;
             } else if course == Course::Share && self.shared.net().is_some() {
