@@ -107,11 +107,10 @@ function draw(comparison) {
   const score = scoreOf(metric);
   const colour = colours(comparison);
   const percent = Math.floor(runs.reduce((sum, run) => sum + run.percent, 0) / runs.length);
-  const training = runs.filter(({ state }) => state === 'training');
 
   document.title = `${name ?? 'Comparison'} · ffp2p`;
   element('title').textContent = name ?? 'Kept runs';
-  element('about').textContent = `${runs.filter((run) => run.percent === 100).length} of ${runs.length} runs have ended, and ${training.length} in training`;
+  element('about').textContent = `${runs.filter((run) => run.percent === 100).length} of ${runs.length} runs have ended`;
   element('percent').textContent = `${percent} %`;
   element('bar').setAttribute('value', String(percent));
   setPhase(complete ? 'done' : 'training', complete ? 'Complete' : 'Under way');
