@@ -21,6 +21,10 @@ enum Lie {
     FirstChapter,
     Scores,
     Model,
+    /// Says that the run has diverged after a true first chapter.
+    Divergence,
+    /// Gives a false model, and no first chapter to check.
+    NoFirstChapter,
 }
 
 fn digest(what: &str, run: u16, lie: Option<Lie>) -> Hash {
@@ -249,13 +253,14 @@ impl Room {
             let is_boast = *lie == Some(Lie::Scores);
             let scores = if is_boast { digest("scores", run, *lie) } else { Hash::of(&model.0) };
             let merit = Some(true_merit(run) + if lie.is_some() { 1000 } else { 0 });
+            let merit = merit.filter(|_| *lie != Some(Lie::Divergence));
+            let first = Some(first).filter(|_| *lie != Some(Lie::NoFirstChapter));
             let id = self.rng.below(u64::MAX);
             let sources = sources.clone();
             sweep.advance(DONE, self.now);
-            sweep.claims_mut().add(
-                run,
-                Claim { id, by: *key, first: Some(first), model, scores, merit, sources },
-            );
+            sweep
+                .claims_mut()
+                .add(run, Claim { id, by: *key, first, model, scores, merit, sources });
             sweep.end_work(false, self.now);
         }
     }
@@ -356,9 +361,13 @@ fn a_room_trains_each_run_about_once_and_holds_few_models() {
 #[test]
 fn a_liar_is_banned_and_its_runs_are_trained_again() {
     for seed in chosen("a_liar_in_a_sweep_is_banned", 40) {
-        for (lie, audit_percent) in
-            [(Lie::FirstChapter, 5), (Lie::Scores, 5), (Lie::Model, AUDIT_ALL)]
-        {
+        for (lie, audit_percent) in [
+            (Lie::FirstChapter, 5),
+            (Lie::Scores, 5),
+            (Lie::Divergence, 5),
+            (Lie::NoFirstChapter, 5),
+            (Lie::Model, AUDIT_ALL),
+        ] {
             let mut room = Room::new(seed, 4, 12, audit_percent);
             room.machines[2].lie = Some(lie);
             room.machines[2].options.audit_percent = 0;

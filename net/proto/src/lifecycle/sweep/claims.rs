@@ -78,9 +78,11 @@ pub struct Claims {
     /// For each run, a number that it shares with those that differ only in their seed.
     groups: Vec<u16>,
     banned: BTreeSet<MachineKey>,
-    /// The machines that have been misled once. A second time is no longer excused.
+    /// The machines that have vouched for false work, perhaps another's. Only what they train alone counts.
     excused: BTreeSet<MachineKey>,
-    /// The machines of which a first chapter was right.
+    /// Whether that has happened to this machine.
+    is_misled: bool,
+    /// The machines of which a first chapter or a whole run was right.
     probed: BTreeSet<MachineKey>,
 }
 
@@ -88,19 +90,22 @@ impl Claims {
     pub(super) fn new(me: MachineKey, groups: Vec<u16>) -> Self {
         let runs = groups.iter().map(|_| RunClaims::default()).collect();
         let [banned, excused, probed] = Default::default();
-        Self { me, runs, groups, banned, excused, probed }
+        Self { me, runs, groups, banned, excused, is_misled: false, probed }
     }
 
     /// Takes a claim whose signature is right.
     pub fn add(&mut self, run: u16, claim: Claim) {
         let is_own = claim.by == self.me;
-        let is_welcome = self.banned.len() < MAX_MACHINES || self.probed.contains(&claim.by);
+        let is_welcome = (self.banned.len() < MAX_MACHINES || self.probed.contains(&claim.by))
+            && (claim.sources.is_none() || !self.is_excused(&claim.by));
         let Some(known) = self.runs.get_mut(usize::from(run)) else { return };
         if is_own {
             known.own_first = claim.first.or(known.own_first);
             known.own_scores = Some((claim.model, claim.scores));
             if claim.sources.is_none() {
                 known.own_model = Some(claim.model);
+                let is_refuted = |it: &Claim| it.by == claim.by && it.model != claim.model;
+                self.is_misled |= known.claims.iter().any(is_refuted);
             }
             known.claims.retain(|other| other.by != claim.by);
         } else if !is_welcome || known.claims.iter().any(|other| other.id == claim.id) {
@@ -132,15 +137,15 @@ impl Claims {
 
     fn judge(&mut self, run: u16) {
         let known = &mut self.runs[usize::from(run)];
-        let mut liars = Vec::new();
+        let (mut liars, mut misled) = (Vec::new(), Vec::new());
         for claim in std::mem::take(&mut known.claims) {
             match known.fault(&claim) {
-                Some(Fault::Misled)
-                    if self.excused.len() < MAX_MACHINES && self.excused.insert(claim.by) => {}
-                Some(_) => liars.push(claim.by),
+                Some(Fault::Misled) => misled.push(claim.by),
+                Some(Fault::Lie) => liars.push(claim.by),
                 None if is_tainted(&claim, &self.banned) => {}
                 None => {
-                    let is_probed = known.own_first.and(claim.first).is_some();
+                    let is_probed =
+                        known.own_first.and(claim.first).is_some() || known.own_model.is_some();
                     if is_probed && self.probed.len() < MAX_MACHINES {
                         self.probed.insert(claim.by);
                     }
@@ -151,6 +156,30 @@ impl Claims {
         for liar in liars {
             self.ban(liar);
         }
+        for machine in misled.into_iter().filter(|machine| *machine != self.me) {
+            if self.excused.len() < MAX_MACHINES {
+                self.excused.insert(machine);
+            }
+            for run in &mut self.runs {
+                run.claims.retain(|claim| claim.by != machine || claim.sources.is_none());
+            }
+        }
+    }
+
+    fn is_excused(&self, machine: &MachineKey) -> bool {
+        self.excused.contains(machine) || self.excused.len() >= MAX_MACHINES
+    }
+
+    /// Whether this machine may build on that one's checkpoints.
+    pub fn may_build_on(&self, machine: &MachineKey) -> bool {
+        *machine == self.me
+            || !(self.is_misled || self.banned.contains(machine) || self.is_excused(machine))
+    }
+
+    /// Whether a claim of this machine names a first chapter, by which others can check it cheaply.
+    pub fn can_be_probed(&self) -> bool {
+        let mut all = self.runs.iter().flat_map(|run| &run.claims);
+        all.any(|claim| claim.by == self.me && claim.first.is_some())
     }
 
     /// Drops all that a machine has claimed or contributed to, so that those runs are trained again.
@@ -213,8 +242,12 @@ impl Claims {
     }
 
     /// The runs that have a model, the best first: by the mean over their seeds, and then by their own score.
+    /// Settings with which a seed has diverged come last.
     pub fn ranking(&self) -> Vec<u16> {
         let runs = 0..self.runs.len() as u16;
+        let diverged =
+            runs.clone().filter(|run| self.result(*run).is_some_and(|it| it.merit.is_none()));
+        let unstable = BTreeSet::from_iter(diverged.map(|run| self.groups[usize::from(run)]));
         let merits = runs.filter_map(|run| Some((run, self.result(run)?.merit?)));
         let mut merits = Vec::from_iter(merits);
         let mut sums = BTreeMap::<u16, (i128, i128)>::new();
@@ -227,7 +260,7 @@ impl Claims {
         merits.sort_by_key(|(run, merit)| {
             let group = self.groups[usize::from(*run)];
             let (sum, count) = sums[&group];
-            (Reverse(sum / count), group, Reverse(*merit), *run)
+            (unstable.contains(&group), Reverse(sum / count), group, Reverse(*merit), *run)
         });
         merits.into_iter().map(|(run, _)| run).collect()
     }
@@ -239,4 +272,47 @@ fn is_same_result(one: &Claim, other: &Claim) -> bool {
 
 fn is_tainted(claim: &Claim, banned: &BTreeSet<MachineKey>) -> bool {
     claim.sources.iter().flatten().chain([&claim.by]).any(|machine| banned.contains(machine))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn claim(by: u8, model: u8, merit: Option<i64>, is_assisted: bool) -> Claim {
+        let model = Hash([model; 32]);
+        let id = u64::from(by) << 8 | u64::from(model.0[0]);
+        let sources = is_assisted.then(Vec::new);
+        Claim { id, by: [by; 32], first: None, model, scores: model, merit, sources }
+    }
+
+    #[test]
+    fn a_misled_machine_is_not_banned_but_vouches_for_nothing_more() {
+        let mut claims = Claims::new([0; 32], vec![0, 1, 2, 3]);
+        for run in 0..3 {
+            claims.add(run, claim(1, 10, Some(1), run < 2));
+        }
+        claims.add(0, claim(0, 11, Some(1), false));
+        claims.add(3, claim(1, 10, Some(1), true));
+
+        assert!(claims.banned().is_empty() && !claims.may_build_on(&[1; 32]));
+        assert_eq!([1, 2, 3].map(|run| claims.of(run).len()), [0, 1, 0]);
+    }
+
+    #[test]
+    fn a_machine_that_was_misled_builds_on_nobody() {
+        let mut claims = Claims::new([0; 32], vec![0]);
+        claims.add(0, claim(0, 10, Some(1), true));
+        assert!(claims.may_build_on(&[1; 32]));
+        claims.add(0, claim(0, 11, Some(1), false));
+        assert!(!claims.may_build_on(&[1; 32]) && claims.may_build_on(&[0; 32]));
+    }
+
+    #[test]
+    fn settings_with_a_diverged_seed_rank_last() {
+        let mut claims = Claims::new([0; 32], vec![0, 0, 2]);
+        for (run, merit) in (0..).zip([Some(9), None, Some(5)]) {
+            claims.add(run, claim(1, run as u8, merit, false));
+        }
+        assert_eq!(claims.ranking(), [2, 0]);
+    }
 }

@@ -114,7 +114,7 @@ impl Sweep {
         }
 
         let mut training = self.peers().filter_map(|(_, peer)| match peer.status.work? {
-            Work::Train(run) if now.since(peer.began) >= REPLICA_MS => Some(run),
+            Work::Train(run) if peer.ms_on(run, now) >= REPLICA_MS => Some(run),
             Work::Train(_) | Work::Team(_) | Work::Audit(_) | Work::Probe(_) => None,
         });
         training.find_map(|run| {

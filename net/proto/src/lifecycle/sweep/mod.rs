@@ -120,9 +120,16 @@ pub fn short_key(key: &[u8; 32]) -> u64 {
 struct Peer {
     machine: MachineKey,
     status: Status,
-    /// When its work began, and when it last advanced.
-    began: Time,
+    /// When it first took each run, so that taking one anew buys it no time.
+    starts: BTreeMap<u16, Time>,
+    /// When its work last advanced.
     advanced: Time,
+}
+
+impl Peer {
+    fn ms_on(&self, run: u16, now: Time) -> u64 {
+        self.starts.get(&run).map_or(0, |start| now.since(*start))
+    }
 }
 
 /// The work in hand.
@@ -132,6 +139,8 @@ struct Lease {
     permille: u16,
     /// The first progress that was reported, and its time.
     start: Option<(u16, Time)>,
+    /// Whether the run had a result already, of which only the model was lost.
+    is_repeat: bool,
 }
 
 /// One member's knowledge and decisions.
@@ -194,12 +203,17 @@ impl Sweep {
         status.held.retain(|run, permille| *run < count && *permille <= DONE);
         status.permille = status.permille.min(DONE);
 
-        let old = self.peers.remove(&id).filter(|old| old.status.work == status.work);
-        let began = old.as_ref().map_or(now, |old| old.began);
-        let stalled = old.filter(|old| old.status.permille >= status.permille);
+        let old = self.peers.remove(&id);
+        let stalled = old
+            .as_ref()
+            .filter(|old| old.status.work == status.work && old.status.permille >= status.permille);
         let advanced = stalled.map_or(now, |old| old.advanced);
+        let mut starts = old.map(|old| old.starts).unwrap_or_default();
+        if let Some(Work::Train(run) | Work::Team(run)) = status.work {
+            starts.entry(run).or_insert(now);
+        }
         if self.peers.len() < MAX_MEMBERS {
-            self.peers.insert(id, Peer { machine, status, began, advanced });
+            self.peers.insert(id, Peer { machine, status, starts, advanced });
         }
     }
 
@@ -280,7 +294,7 @@ impl Sweep {
     pub fn is_complete(&self) -> bool {
         let best = self.claims.ranking().first().copied().filter(|_| self.options.collects);
         self.is_finished()
-            && self.unprobed().is_empty()
+            && self.checks().is_empty()
             && (self.options.audit_percent < AUDIT_ALL || self.unverified().is_empty())
             && best.is_none_or(|best| self.holds_model(best) && self.claims.is_scored(best))
     }
@@ -292,7 +306,8 @@ impl Sweep {
         }
         let work = self.choose(now)?;
         self.deferred_since = None;
-        self.lease = Some(Lease { work, permille: 0, start: None });
+        let is_repeat = !self.claims.of(work.run()).is_empty();
+        self.lease = Some(Lease { work, permille: 0, start: None, is_repeat });
         Some(work)
     }
 
@@ -301,13 +316,13 @@ impl Sweep {
         let is_possible = |work: &Work| !self.is_resting(work.run(), me, now);
         let workers = self.workers();
         let waiting = self.waiting(now);
-        let unprobed = self.unprobed();
+        let checks = self.checks();
 
         // While there is much left to do, an audit delays nobody.
         let audit = self.audit().filter(|_| waiting.len() > workers.len());
-        let witnessed = unprobed.iter().filter(|(author, _)| self.is_witness(author, &workers));
+        let witnessed = checks.iter().filter(|(author, _)| self.is_witness(author, &workers));
         let duties = self.unclaimed().map(Work::Train).chain(self.disputes(now));
-        let duties = duties.chain(witnessed.map(|(_, run)| Work::Probe(*run)));
+        let duties = duties.chain(witnessed.map(|(_, work)| *work));
 
         // Each run has one member that takes it first, so that members seldom collide.
         let place = workers.iter().position(|(id, ..)| *id == me)?;
@@ -319,9 +334,10 @@ impl Sweep {
         }
 
         let others = waiting.iter().rev().map(|run| Work::Train(*run));
-        let probes = unprobed.iter().map(|(_, run)| Work::Probe(*run));
+        let checks = checks.iter().map(|(_, work)| *work);
         let backups = self.overdue(now).map(Work::Train);
-        let open = others.chain(probes).chain(backups).chain(self.team_seats());
+        let seats = self.team_seats().filter(|_| self.may_team_up());
+        let open = others.chain(checks).chain(backups).chain(seats);
         let open = Vec::from_iter(open.filter(is_possible));
         let audit = self.audit().filter(is_possible);
         if open.is_empty() {
@@ -364,7 +380,7 @@ impl Sweep {
     fn is_late(&self, run: u16, peer: &Peer, now: Time) -> bool {
         let Some((cost, ms)) = self.pace else { return now.since(peer.advanced) >= STALLED_MS };
         let own_ms = u128::from(self.runs[usize::from(run)].cost) * u128::from(ms) / cost;
-        u128::from(now.since(peer.began)) >= own_ms.saturating_mul(2) + u128::from(BACKUP_MS)
+        u128::from(peer.ms_on(run, now)) >= own_ms.saturating_mul(2) + u128::from(BACKUP_MS)
     }
 
     /// The needed runs whose trainers are all late.
@@ -399,12 +415,37 @@ impl Sweep {
         })
     }
 
-    /// The machines of which no first chapter has been checked, each with a run to check.
-    fn unprobed(&self) -> Vec<(MachineKey, u16)> {
+    /// A team admits every member, so there is none while one of them is in doubt.
+    fn may_team_up(&self) -> bool {
+        self.peers.values().all(|peer| self.claims.may_build_on(&peer.machine))
+    }
+
+    /// The checks that the table waits for, each with the machine that it checks.
+    fn checks(&self) -> Vec<(MachineKey, Work)> {
+        if self.options.audit_percent == 0 {
+            return Vec::new();
+        }
+        let mut checks = self.unprobed();
+        // A divergence leaves no model to score, so it takes a second machine's word.
+        for run in self.numbers() {
+            if let [Claim { by, merit: None, .. }] = self.claims.of(run)
+                && *by != self.options.machine
+            {
+                checks.push((*by, Work::Audit(run)));
+            }
+        }
+        checks
+    }
+
+    /// The machines of which nothing has been checked, each with its cheapest check.
+    fn unprobed(&self) -> Vec<(MachineKey, Work)> {
         let mut found = BTreeMap::new();
-        for run in self.numbers().filter(|_| self.options.audit_percent > 0) {
-            for claim in self.claims.of(run).iter().filter(|claim| claim.first.is_some()) {
-                found.entry(claim.by).or_insert(run);
+        for run in self.numbers() {
+            for claim in self.claims.of(run) {
+                let check = found.entry(claim.by).or_insert(Work::Audit(run));
+                if claim.first.is_some() && matches!(check, Work::Audit(_)) {
+                    *check = Work::Probe(run);
+                }
             }
         }
         found.retain(|author, _| {
@@ -459,9 +500,12 @@ impl Sweep {
         let Some(lease) = &mut self.lease else { return Course::Yield };
         lease.permille = permille;
         let (first, since) = *lease.start.get_or_insert((permille, now));
-        let work = lease.work;
+        let Lease { work, is_repeat, .. } = *lease;
         let run = work.run();
-        if !self.is_ready || (work.trains(run) && !self.needed(now).contains(&run)) {
+        // A repeat goes on although a peer offers the model, because that peer may never deliver it.
+        let is_wanted = self.claims.of(run).is_empty()
+            || (is_repeat && !self.holds_model(run) && self.kept().contains(&run));
+        if !self.is_ready || (work.trains(run) && !is_wanted) {
             return Course::Yield;
         }
         if work == Work::Team(run) {
@@ -493,7 +537,7 @@ impl Sweep {
         let is_worth_it =
             left_ms >= Some(TEAM_MS) && self.runs[usize::from(run)].useful_workers > 1;
         let has_idle = self.workers().iter().any(|(.., work)| work.is_none());
-        if is_worth_it && has_idle && self.waiting(now).is_empty() {
+        if is_worth_it && has_idle && self.may_team_up() && self.waiting(now).is_empty() {
             return Course::Share;
         }
         Course::GoOn
@@ -508,7 +552,7 @@ impl Sweep {
 
     /// Ends the work in hand, whose results must have been added.
     pub fn end_work(&mut self, has_failed: bool, now: Time) {
-        let Some(Lease { work, permille, start }) = self.lease.take() else { return };
+        let Some(Lease { work, permille, start, .. }) = self.lease.take() else { return };
         if has_failed {
             self.resting.insert((work.run(), self.options.me), Time(now.0 + RETRY_MS));
         }
