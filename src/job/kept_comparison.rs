@@ -8,11 +8,11 @@ use crate::{
     data::Data,
     env::Env,
     events::{Comparison, Event, log_file},
-    model::{SplitScore, TestParts, Which, main_score, metric_of},
+    model::{SplitScore, Which, main_score, metric_of},
     node::{
         JoinError,
         sweep::{
-            Curve, Outcome, Settings,
+            Curve, Outcome, SetFacts, Settings,
             comparison::{Row, RowState, compare},
             looking::saved_rows,
         },
@@ -91,20 +91,20 @@ fn scored(env: &Env, run: &KeptRun, settings: Settings) -> Result<Row, JoinError
     let data = data_of(env, run)?.ok_or_else(|| {
         JoinError::Input(format!("the data of run {id} have moved or changed, so it cannot be scored; name the other runs by their ids"))
     })?;
-    let parts = TestParts::of(&data);
-    let mut row = Row::new(run.id(), settings, &parts);
+    let set = SetFacts::of(&data);
+    let mut row = Row::new(run.id(), settings, &set);
     row.curve = curve_of(run);
     if !run.is_complete() {
         row.state = RowState::Waiting;
         return Ok(row);
-    } else if parts.halves().contains(&0) {
+    } else if !set.can_compare() {
         return Err(JoinError::Input(format!(
             "run {id} has no test samples; name the other runs by their ids"
         )));
     }
 
     let model = assemble(env, &run.spec, &run.stores, false, Which::Best)?;
-    let score = SplitScore::of(env, &model, &data, &parts, &env.pool());
+    let score = SplitScore::of(env, &model, &data, set.parts(), &env.pool());
     let score = score.map_err(|error| JoinError::Input(format!("run {id}: {error}")))?;
     row.state = RowState::Ended(Outcome::Done { model: model.hash().to_string(), score });
     Ok(row)

@@ -153,9 +153,11 @@ impl Sweep {
             return Err(input(
                 "--time chooses the settings itself; leave it out, or use `ffp2p train`",
             ));
-        } else if !(1..=MAX_RUNS).contains(&count) {
+        } else if count == 0 {
+            return Err(input("a setting that varies has no value; give it at least one"));
+        } else if count > MAX_RUNS {
             return Err(input(format!(
-                "these are {count} runs, and a sweep has 1 to {MAX_RUNS}; change the values of --vary"
+                "these are more than {MAX_RUNS} runs, the most in a sweep; vary fewer values"
             )));
         }
 
@@ -188,7 +190,8 @@ impl Sweep {
         member.set_active(true);
 
         let mut reporter = Reporter::default();
-        let mut delivery = (usize::MAX, Instant::now());
+        // How many models are on their way, and since when.
+        let mut delivery: Option<(usize, Instant)> = None;
         loop {
             if let Some(comparison) = reporter.update(&member, sink) {
                 show(comparison);
@@ -199,21 +202,33 @@ impl Sweep {
                 return Err(Cancelled.into());
             }
 
-            let left = if reporter.is_complete() { member.undelivered() } else { usize::MAX };
-            if left == 0 {
-                break;
-            } else if left != delivery.0 || left == usize::MAX {
-                if delivery.0 == usize::MAX && left != usize::MAX {
-                    note(sink, "exchanging the other models with the helpers; Ctrl-C skips that");
+            match (reporter.is_complete().then(|| member.undelivered()), delivery) {
+                (None, _) => delivery = None,
+                (Some(0), _) => break,
+                (Some(left), Some((before, since))) if left == before => {
+                    if since.elapsed() >= DELIVERY_PATIENCE {
+                        break;
+                    }
                 }
-                delivery = (left, Instant::now());
-            } else if delivery.1.elapsed() >= DELIVERY_PATIENCE {
-                break;
+                (Some(left), _) => {
+                    if delivery.is_none() {
+                        note(
+                            sink,
+                            "exchanging the other models with the helpers; Ctrl-C skips that",
+                        );
+                    }
+                    delivery = Some((left, Instant::now()));
+                }
             }
             sleep(CONTROL_POLL);
         }
 
-        let best = member.best().map(|run| member.local_model(run, Which::Best).ok_or(Cancelled));
+        let lost = || {
+            input(
+                "the best model can no longer be read from this disk; the same command trains it again",
+            )
+        };
+        let best = member.best().map(|run| member.local_model(run, Which::Best).ok_or_else(lost));
         let comparison = reporter.into_comparison().ok_or(Cancelled)?;
         Catalogue::of(env).amend(&self.entry(member.plan(), venue), |entry| entry.percent = 100);
         Ok((comparison, best.transpose()?.transpose()?))
@@ -360,7 +375,10 @@ impl Prepared {
             return Ok(());
         }
         if !self.sets.contains_key(&run.spec.data) {
-            let facts = SetFacts::of(&run.data).ok_or_else(|| input(NO_TEST_SAMPLES))?;
+            let facts = SetFacts::of(&run.data);
+            if !facts.can_compare() {
+                return Err(input(NO_TEST_SAMPLES));
+            }
             self.sets.insert(run.spec.data.clone(), facts);
         }
 

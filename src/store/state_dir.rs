@@ -177,6 +177,15 @@ impl StateDir {
         self.folder_of(run).join(LOG)
     }
 
+    /// Creates the folder of a run's stores.
+    pub(crate) fn claim_folder(&self, spec: &Spec) -> Result<PathBuf, StoreError> {
+        let run = self.folder(spec);
+        for folder in [&self.0, &run] {
+            claim_private_folder(folder).map_err(io(folder))?;
+        }
+        Ok(run)
+    }
+
     /// Records the source of a kept run's data set, for resuming.
     ///
     /// # Errors
@@ -217,10 +226,7 @@ impl StateDir {
         spec: &Spec,
         user: StoreUser,
     ) -> Result<Disk, StoreError> {
-        let run = self.folder(spec);
-        for folder in [&self.0, &run] {
-            claim_private_folder(folder).map_err(io(folder))?;
-        }
+        let run = self.claim_folder(spec)?;
         let name = match user {
             StoreUser::Node => NODE,
             StoreUser::Train => "train",
@@ -386,6 +392,27 @@ impl Guard {
         run.join(self.name()).exists()
     }
 
+    fn with_flags(has_secret: bool, has_allow_list: bool) -> [(Self, bool, &'static str); 2] {
+        [(Self::Secret, has_secret, "--secret"), (Self::AllowList, has_allow_list, "--allow")]
+    }
+
+    /// Refuses if a run in a store had a guard that is not given. It opens no store.
+    #[cfg(feature = "net")]
+    pub(crate) fn check(
+        store: &Path,
+        run: Hash,
+        has_secret: bool,
+        has_allow_list: bool,
+    ) -> Result<(), StoreError> {
+        let folder = store.join(RUNS).join(run.to_string());
+        for (guard, is_given, flag) in Self::with_flags(has_secret, has_allow_list) {
+            if !is_given && guard.is_recorded_in(&folder) {
+                return Err(StoreError::Locked { flag, file: folder.join(guard.name()) });
+            }
+        }
+        Ok(())
+    }
+
     /// Records the guards that are given, and refuses if one that the run had is missing. `siblings` also
     /// checks the adjacent stores.
     pub(crate) fn enforce(
@@ -394,9 +421,7 @@ impl Guard {
         has_allow_list: bool,
         siblings: bool,
     ) -> Result<(), StoreError> {
-        for (guard, is_given, flag) in
-            [(Self::Secret, has_secret, "--secret"), (Self::AllowList, has_allow_list, "--allow")]
-        {
+        for (guard, is_given, flag) in Self::with_flags(has_secret, has_allow_list) {
             if is_given && !guard.file(disk).exists() {
                 write_atomic(&guard.file(disk), b"")?;
             } else if !is_given && let Some(file) = guard.recorded(disk, siblings) {

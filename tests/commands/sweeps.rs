@@ -92,6 +92,8 @@ fn a_diverged_run_is_a_row_and_the_table_is_there_as_text_and_as_csv() {
             && diverged["reason"].as_str().unwrap().contains("lower --lr")
     );
     assert_eq!(found["best"], done["run"]);
+    let listed = said(machines.command(0, &["runs", "--kept"])).out;
+    assert!(listed.contains(&found["sweep"].as_str().unwrap()[..8]), "{listed}");
 
     let text = said(machines.command(0, &["compare", "rates"])).out;
     assert!(
@@ -112,11 +114,22 @@ fn a_diverged_run_is_a_row_and_the_table_is_there_as_text_and_as_csv() {
 }
 
 #[test]
+fn a_longer_sweep_needs_the_secret_that_its_runs_had() {
+    let machines = Machines::on_this_host();
+    let secret = "--secret=correct horse battery staple";
+    comparison(&sweep(&machines, &[&SMALL[..], &["--vary=seed=1..2", secret]].concat()));
+
+    let Outcome { code, err, .. } = sweep(&machines, &[&SMALL[..], &["--vary=seed=1..3"]].concat());
+    assert!(code != 0 && err.contains("--secret"), "{err}");
+    comparison(&sweep(&machines, &[&SMALL[..], &["--vary=seed=1..3", secret]].concat()));
+}
+
+#[test]
 fn wrong_sweeps_are_refused_before_any_work() {
     let machines = Machines::on_this_host();
     for (words, why) in [
         (&["--vary=batch-size=10,5000"][..], "with batch-size=5000: --batch-size 5000"),
-        (&["--vary=seed=1..16", "--vary=shift=0..16"], "272 runs, and a sweep has 1 to 256"),
+        (&["--vary=seed=1..16", "--vary=shift=0..16"], "more than 256 runs"),
         (&["--vary=speed=1,2"], "no such setting"),
         (&["--vary=negatives=random,other"], "possible values"),
         (&["--vary=epochs=1,2"], "--epochs is given too"),

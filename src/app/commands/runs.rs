@@ -21,6 +21,7 @@ use crate::{
             lookout::Lookout,
             offers::{PastRun, past_runs},
         },
+        sweep::Saved,
     },
     spec::Spec,
     store::{
@@ -86,6 +87,9 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
     if is_table {
         run_table(rows).print();
     }
+    if !args.json {
+        list_sweeps(env);
+    }
     if runs.len() > 1 && !args.json {
         let size = megabytes(runs.iter().map(|run| run.bytes).sum());
         line(&format!(
@@ -93,6 +97,15 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
         ));
     }
     Ok(())
+}
+
+/// Names the sweeps on this disk, whose ids `compare` and `runs rm` take.
+fn list_sweeps(env: &Env) {
+    for (is_asked, remark) in [(true, ""), (false, " (helped)")] {
+        for plan in Saved::all(env, is_asked).iter().filter_map(Saved::plan) {
+            line(&(plan.in_words() + remark));
+        }
+    }
 }
 
 /// Returns the rows for the table of a terminal, and prints whatever no table shows.

@@ -11,11 +11,11 @@ use ffp2p_proto::Hash;
 
 use super::{
     outcome::{Curve, Outcome},
-    plan::{Settings, seed_groups, without_seed},
+    plan::{SetFacts, Settings, seed_groups, without_seed},
 };
 use crate::{
     events::{ComparedGroup, ComparedRun, Comparison},
-    model::{SplitScore, TestParts, VALIDATION_PARTS, from_millionths, metric_of},
+    model::{SplitScore, VALIDATION_PARTS, from_millionths, metric_of},
     spec::Spec,
 };
 
@@ -38,15 +38,23 @@ pub(crate) struct Row {
     settings: Settings,
     /// The numbers of its validation and test samples.
     samples: [u32; 2],
+    answers: Hash,
     pub(crate) state: RowState,
     pub(crate) machines: Vec<String>,
     pub(crate) curve: Curve,
 }
 
 impl Row {
-    pub(crate) fn new(run: Hash, settings: Settings, parts: &TestParts) -> Self {
-        let (state, samples) = (RowState::Waiting, parts.halves());
-        Self { run, settings, samples, state, machines: Vec::new(), curve: Curve::default() }
+    pub(crate) fn new(run: Hash, settings: Settings, set: &SetFacts) -> Self {
+        Self {
+            run,
+            settings,
+            samples: set.parts().halves(),
+            answers: set.answers(),
+            state: RowState::Waiting,
+            machines: Vec::new(),
+            curve: Curve::default(),
+        }
     }
 
     pub(crate) fn with_settings(self, settings: Settings) -> Self {
@@ -93,11 +101,13 @@ impl Group<'_> {
             .collect()
     }
 
-    /// The mean in whole millionths, as the members of a sweep rank it.
-    fn merit(&self) -> Option<i128> {
+    /// Its rank as the members of a sweep see it: whether no seed has diverged, and the mean in whole millionths.
+    fn merit(&self) -> Option<(bool, i128)> {
+        let has_diverged =
+            |row: &&Row| matches!(row.state, RowState::Ended(Outcome::Diverged { .. }));
         let scores = Vec::from_iter(self.0.iter().filter_map(|row| row.score()));
         let sum: i128 = scores.iter().map(|score| i128::from(score.validation)).sum();
-        sum.checked_div(scores.len() as i128)
+        Some((!self.0.iter().any(has_diverged), sum.checked_div(scores.len() as i128)?))
     }
 
     /// The variance of its mean over seeds; 0 for one seed.
@@ -118,7 +128,7 @@ impl Group<'_> {
         let count = VALIDATION_PARTS as f64;
         let by_samples =
             variance(&Vec::from_iter(parts)).unwrap_or(0.0) * (count - 1.0).powi(2) / count;
-        distance
+        distance.abs()
             <= STANDARD_ERRORS * (by_samples + self.seed_variance() + leader.seed_variance()).sqrt()
     }
 }
@@ -168,7 +178,7 @@ pub(crate) fn compare(rows: Vec<Row>, spec: &Spec) -> Comparison {
         varied: varied.into_iter().collect(),
         validation_samples,
         test_samples,
-        same_samples: rows.iter().all(|row| row.samples == leader.samples),
+        same_samples: rows.iter().all(|row| row.answers == leader.answers),
         best: leader.score().map(|_| leader.run.to_string()),
         groups: compared.collect(),
         runs: rows.iter().map(Row::compared).collect(),
@@ -187,7 +197,7 @@ mod tests {
         let score = SplitScore { validation, test, without_part };
         let run = Hash::of(format!("{lr} {seed}").as_bytes());
         let state = RowState::Ended(Outcome::Done { model: String::new(), score });
-        Row { state, ..Row::new(run, settings.into(), &TestParts::of(&data())) }
+        Row { state, ..Row::new(run, settings.into(), &SetFacts::of(&data())) }
     }
 
     fn data() -> Data {
@@ -203,6 +213,7 @@ mod tests {
         let diverged = RowState::Ended(Outcome::diverged("too fast"));
         let found = compared(vec![
             Row { state: diverged, ..row("9", 1, 0, 0, 0) },
+            row("9", 2, 995_000, 0, 0),
             row("lucky", 1, 990_000, 990_000, 0),
             row("lucky", 2, 500_000, 990_000, 0),
             row("steady", 1, 800_000, 100_000, 0),
@@ -210,7 +221,7 @@ mod tests {
         ]);
         let order = Vec::from_iter(found.groups.iter().map(|group| group.settings["lr"].as_str()));
         assert_eq!(order, ["steady", "lucky", "9"]);
-        assert_eq!(found.best.as_ref(), Some(&found.runs[4].run));
+        assert_eq!(found.best.as_ref(), Some(&found.runs[5].run));
         let ComparedGroup { validation, spread, test, .. } = found.groups[0];
         for (value, expected) in [(validation, 0.81), (spread, 0.02 / 2f64.sqrt()), (test, 0.2)] {
             assert!((value.unwrap() - expected).abs() < 1e-9);

@@ -18,7 +18,7 @@ use super::{
     plan::Plan,
     saved::Saved,
     shared::Shared,
-    shelf::Place,
+    shelf::{Place, Shelf},
     worker,
 };
 use crate::{
@@ -84,6 +84,7 @@ impl Member {
         options: MemberOptions,
     ) -> Result<Self, JoinError> {
         let Some((network, _)) = &options.network else { return Self::alone(env, plan, options) };
+        Shelf::new(env, Arc::clone(&plan), &options).check_guards()?;
         let visits = options.purpose == Purpose::Look;
         let data = (!visits).then(|| about_absent_data(plan.spec(0), None));
         let network =
@@ -212,10 +213,10 @@ impl Member {
     pub(crate) fn local_model(&self, run: u16, which: Which) -> Option<Result<Model, JoinError>> {
         let shared = &self.shared;
         if shared.options.purpose == Purpose::Look {
-            shared.shelf.restore(run, false);
+            shared.shelf.restore(run, false, &[]);
         }
         let set = shared.shelf.read(run)?;
-        let digest = set.parcel.digest(&shared.plan.spec(run).run_plan());
+        let digest = set.parcel.digest(shared.plan.run_plan(run));
         let claimed = shared.judged().sweep.claims().result(run)?.model;
         (claimed == digest).then(|| Ok(shared.assemble(run, &set, which)?))
     }

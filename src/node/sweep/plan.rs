@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use ffp2p_net::{RunInfo, is_node_name};
 use ffp2p_proto::{
-    BlobRef, Hash, MAX_FIT_BYTES,
+    BlobRef, Hash, MAX_FIT_BYTES, RunPlan,
     sweep::{MAX_RUNS, RunFacts},
 };
 use serde::{Deserialize, Serialize};
@@ -32,6 +32,8 @@ const MAX_INPUTS: usize = 16;
 
 /// Besides the kept models, a member has these checkpoints: its own run's, four replicas, and one on its way.
 const WORKING_SETS: u64 = 6;
+
+const MAX_SETTINGS_LETTERS: usize = 4096;
 
 const NO_PLAN: &str = "this is no list of runs";
 
@@ -87,16 +89,30 @@ impl PlannedRun {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct SetFacts {
     parts: TestParts,
+    /// The digest of the right answers for the test samples. Other features of the same samples leave it as it is.
+    answers: Hash,
     /// What it takes in a helper's cache; 0 if it is generated.
     bytes: u64,
 }
 
 impl SetFacts {
-    /// `None` unless the set has test samples for both halves.
-    pub(crate) fn of(data: &Data) -> Option<Self> {
-        let parts = TestParts::of(data);
+    pub(crate) fn of(data: &Data) -> Self {
         let bytes = data.manifest().map_or(0, |manifest| manifest.content_len());
-        (!parts.halves().contains(&0)).then_some(Self { parts, bytes })
+        let answers = Hash::of(&data.test_split().label_bytes(data.shape().classes));
+        Self { parts: TestParts::of(data), answers, bytes }
+    }
+
+    pub(crate) fn parts(&self) -> &TestParts {
+        &self.parts
+    }
+
+    pub(super) fn answers(&self) -> Hash {
+        self.answers
+    }
+
+    /// Whether the set has test samples for both halves.
+    pub(crate) fn can_compare(&self) -> bool {
+        !self.parts.halves().contains(&0)
     }
 }
 
@@ -115,6 +131,7 @@ pub(crate) struct Plan {
     name: String,
     runs: Vec<PlannedRun>,
     run_ids: Vec<Hash>,
+    run_plans: Vec<RunPlan>,
     sets: BTreeMap<String, SetFacts>,
     kept_models: usize,
     file: Bytes,
@@ -171,6 +188,7 @@ impl Plan {
             id: sweep_id(&header),
             name,
             run_ids,
+            run_plans: runs.iter().map(|run| run.spec.run_plan()).collect(),
             kept_models: kept_models.min(runs.len()),
             runs,
             sets,
@@ -204,12 +222,20 @@ impl Plan {
         self.run_ids[usize::from(run)]
     }
 
+    pub(super) fn run_plan(&self, run: u16) -> &RunPlan {
+        &self.run_plans[usize::from(run)]
+    }
+
     pub(super) fn number_of(&self, run: Hash) -> Option<u16> {
         self.numbers().find(|number| self.run_id(*number) == run)
     }
 
     pub(super) fn parts(&self, run: u16) -> &TestParts {
-        &self.sets[&self.spec(run).data].parts
+        self.set(run).parts()
+    }
+
+    pub(super) fn set(&self, run: u16) -> &SetFacts {
+        &self.sets[&self.spec(run).data]
     }
 
     pub(crate) fn kept_models(&self) -> usize {
@@ -305,7 +331,9 @@ pub(crate) fn check_runs(runs: &[PlannedRun]) -> Result<(), String> {
             "these runs read more than {MAX_INPUTS} different sets of data or features; vary fewer"
         ));
     }
-    let text = if runs.iter().any(|run| run.spec.data.starts_with(PRIVATE)) {
+    let text = if !runs.iter().all(|run| is_printable(&run.settings)) {
+        "a value of --vary is too long, or has a control character; change it"
+    } else if runs.iter().any(|run| run.spec.data.starts_with(PRIVATE)) {
         "--placement federated: each machine has other data, so a sweep cannot share out its runs; leave it out"
     } else if runs.iter().any(|run| metric_of(&run.spec) != metric_of(&runs[0].spec)) {
         "these runs have different tasks, so their scores cannot be compared; name one --task"
@@ -313,6 +341,11 @@ pub(crate) fn check_runs(runs: &[PlannedRun]) -> Result<(), String> {
         return Ok(());
     };
     Err(text.to_owned())
+}
+
+fn is_printable(settings: &Settings) -> bool {
+    let letters = || settings.iter().flat_map(|(flag, value)| flag.chars().chain(value.chars()));
+    letters().count() <= MAX_SETTINGS_LETTERS && !letters().any(char::is_control)
 }
 
 /// For each run, the number of the first one that differs from it only in its seed.
@@ -339,7 +372,7 @@ pub(super) mod tests {
             settings: [("seed".to_owned(), seed.to_string())].into(),
             quick: None,
         });
-        let parts = [(data.id().to_owned(), SetFacts::of(&data).unwrap())].into();
+        let parts = [(data.id().to_owned(), SetFacts::of(&data))].into();
         Plan::new("digits".to_owned(), &Vec::from_iter(runs), parts, model_space).unwrap()
     }
 

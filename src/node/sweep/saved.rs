@@ -14,7 +14,11 @@ use ffp2p_files::{atomic_file::replace_private, create_private_folder};
 use ffp2p_proto::{Hash, requests::MachineKey};
 use serde::{Deserialize, Serialize};
 
-use super::{outcome::Record, plan::Plan, shelf::Place};
+use super::{
+    outcome::Record,
+    plan::Plan,
+    shelf::{Place, Provenance},
+};
 use crate::{
     cache::{
         files::{SHORT_HASH, read_small},
@@ -46,6 +50,7 @@ pub(super) struct Results {
     pub(super) banned: BTreeSet<MachineKey>,
     /// The runs whose stores this sweep has made, and so may delete.
     pub(super) made: BTreeSet<u16>,
+    pub(super) provenance: Vec<Provenance>,
 }
 
 /// The folder of one sweep.

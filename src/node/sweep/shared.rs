@@ -85,7 +85,7 @@ impl Shared {
         );
         let mut shared = Self {
             env: env.uninterruptible(),
-            shelf: Shelf::new(env, Arc::clone(&plan), options.place.clone()),
+            shelf: Shelf::new(env, Arc::clone(&plan), &options),
             plan,
             options,
             me,
@@ -114,6 +114,7 @@ impl Shared {
         let earlier = earlier.iter().filter(|other| *other != saved).filter_map(Saved::results);
 
         let mut made = BTreeSet::new();
+        let mut provenance = Vec::new();
         for (is_own, results) in
             own.into_iter().map(|it| (true, it)).chain(earlier.map(|it| (false, it)))
         {
@@ -123,6 +124,7 @@ impl Shared {
             for record in results.records {
                 self.add_record(record);
             }
+            provenance.extend(results.provenance);
             if is_own {
                 made = results.made;
             }
@@ -133,10 +135,8 @@ impl Shared {
 
         for run in self.plan.numbers() {
             let is_ours = *purpose == Purpose::Help || made.contains(&run);
-            if let Some(parcel) = self.shelf.restore(run, is_ours) {
-                self.state()
-                    .sweep
-                    .set_held(run, Some(parcel.held(&self.plan.spec(run).run_plan())));
+            if let Some(parcel) = self.shelf.restore(run, is_ours, &provenance) {
+                self.state().sweep.set_held(run, Some(parcel.held(self.plan.run_plan(run))));
             }
         }
         match saved.write_plan(&self.plan) {
@@ -160,8 +160,13 @@ impl Shared {
         *last = (Instant::now(), state.revision());
         drop(state);
 
-        let results =
-            Results { place: self.options.place.clone(), records, banned, made: self.shelf.made() };
+        let results = Results {
+            place: self.options.place.clone(),
+            records,
+            banned,
+            made: self.shelf.made(),
+            provenance: self.shelf.provenance(),
+        };
         if let Err(error) = saved.write_results(&results) {
             tracing::debug!(%error, "the results of a sweep are not kept");
         }
@@ -277,7 +282,7 @@ impl Shared {
 
     pub(super) fn end_work(&self, work: Work, failure: Option<JoinError>) {
         let run = work.run();
-        let stored = self.shelf.lend(run).map(|it| it.held(&self.plan.spec(run).run_plan()));
+        let stored = self.shelf.lend(run).map(|it| it.held(self.plan.run_plan(run)));
         let mut state = self.state();
         state.sweep.set_held(run, stored);
         state.end_work(failure, self.now());
@@ -330,15 +335,16 @@ impl Shared {
     pub(super) fn keep(&self, run: u16, set: &Set) {
         let written = self.shelf.keep(run, set);
         let mut state = self.state();
-        state.sweep.set_held(run, Some(set.parcel.held(&self.plan.spec(run).run_plan())));
+        state.sweep.set_held(run, Some(set.parcel.held(self.plan.run_plan(run))));
         if let Err(error) = written {
             state.note_once(format!("{error}; such checkpoints last only until this command ends"));
         }
+        state.touch();
     }
 
     /// Keeps a fetched set if it is still wanted.
     pub(super) fn keep_copy(&self, run: u16, set: &Set) -> bool {
-        let is_wanted = self.state().wants(run, &set.parcel.held(&self.plan.spec(run).run_plan()));
+        let is_wanted = self.state().wants(run, &set.parcel.held(self.plan.run_plan(run)));
         if is_wanted {
             self.keep(run, set);
         }
@@ -347,7 +353,7 @@ impl Shared {
 
     /// Offers the progress of this machine's run to its peers.
     pub(super) fn offer(&self, run: u16, set: Arc<Set>) {
-        let held = set.parcel.held(&self.plan.spec(run).run_plan());
+        let held = set.parcel.held(self.plan.run_plan(run));
         self.shelf.set_latest(Some((run, set)));
         self.state().sweep.set_held(run, Some(held));
     }

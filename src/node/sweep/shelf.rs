@@ -17,7 +17,11 @@ use ffp2p_proto::{
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::{outcome::Curve, plan::Plan};
+use super::{
+    member::{MemberOptions, Purpose},
+    outcome::Curve,
+    plan::Plan,
+};
 use crate::{
     cache::{
         files::SHORT_HASH,
@@ -26,7 +30,7 @@ use crate::{
     env::Env,
     node::{lifecycle::archive::Content, sharing::Spool},
     store::{
-        Disk, StateDir, StoreError, StoreUser,
+        Disk, Guard, Origin, StateDir, StoreError, StoreUser,
         kept::catalogue::{Catalogue, Entry, Role, Scope},
         read_blob,
     },
@@ -37,6 +41,20 @@ const MAX_LENT: usize = 2;
 
 /// The most checkpoints in a set: one for each shard, and the tables of adaptive negatives.
 const MAX_CHECKPOINTS: usize = 4096;
+
+/// A kept run's store for checkpoints that other machines have computed, which `train` must not take for its own.
+const FOREIGN_STORE: &str = "sweep";
+
+/// Stands for the machines behind checkpoints whose provenance is lost.
+const UNKNOWN_SOURCE: MachineKey = [0; 32];
+
+/// What a store does not say of its set.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Provenance {
+    digest: Hash,
+    first: Option<Hash>,
+    sources: Vec<MachineKey>,
+}
 
 /// Where the runs of a sweep have their stores.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,10 +78,17 @@ pub(super) struct Parcel {
 }
 
 impl Parcel {
+    /// A full list loses its oldest machine, so that a sender cannot keep itself out by filling it.
     pub(super) fn add_source(&mut self, machine: MachineKey) {
-        if !self.sources.contains(&machine) && self.sources.len() < MAX_SOURCES {
-            self.sources.push(machine);
+        self.sources.retain(|source| *source != machine);
+        if self.sources.len() >= MAX_SOURCES {
+            self.sources.remove(0);
         }
+        self.sources.push(machine);
+    }
+
+    pub(super) fn is_foreign_to(&self, machine: MachineKey) -> bool {
+        self.sources.iter().any(|source| *source != machine)
     }
 
     /// The checkpoints of the model's shards, at the furthest step that has them all.
@@ -155,17 +180,23 @@ pub(super) struct Shelf {
     env: Env,
     plan: Arc<Plan>,
     place: Place,
+    machine: MachineKey,
+    /// Whether the user has given a secret and an allow list; `None` unless the user shares this sweep.
+    guards: Option<(bool, bool)>,
     contents: Mutex<Contents>,
     /// Held while a store is open, because a process can open it only once.
     writing: Mutex<()>,
 }
 
 impl Shelf {
-    pub(super) fn new(env: &Env, plan: Arc<Plan>, place: Place) -> Self {
+    pub(super) fn new(env: &Env, plan: Arc<Plan>, options: &MemberOptions) -> Self {
+        let shared = options.network.as_ref().filter(|_| options.purpose == Purpose::Ask);
         Self {
             env: env.clone(),
             plan,
-            place,
+            place: options.place.clone(),
+            machine: options.machine.id().key(),
+            guards: shared.map(|(it, _)| (it.secret.is_some(), it.allowed.is_some())),
             contents: Mutex::default(),
             writing: Mutex::default(),
         }
@@ -181,10 +212,21 @@ impl Shelf {
         }
     }
 
+    /// Refuses to share a run without a secret or an allow list that it had before.
+    pub(super) fn check_guards(&self) -> Result<(), StoreError> {
+        let Some((has_secret, has_allow_list)) = self.guards else { return Ok(()) };
+        for run in self.plan.numbers() {
+            for store in self.folder(run).iter().flat_map(|folder| Disk::stores(folder)) {
+                Guard::check(&store, self.plan.run_id(run), has_secret, has_allow_list)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Finds the furthest checkpoints of a run on disk. `is_ours` tells whether this sweep may delete them.
-    pub(super) fn restore(&self, run: u16, is_ours: bool) -> Option<Parcel> {
+    pub(super) fn restore(&self, run: u16, is_ours: bool, known: &[Provenance]) -> Option<Parcel> {
         let spec = self.plan.spec(run);
-        let plan = spec.run_plan();
+        let plan = self.plan.run_plan(run);
         let folder = self.folder(run).filter(|folder| folder.is_dir())?;
         if is_ours {
             self.contents.lock().made.insert(run);
@@ -197,21 +239,39 @@ impl Shelf {
                 checkpoints: listed.iter().map(|(it, _)| *it).collect(),
                 ..Parcel::default()
             };
-            let step = all.step(&plan);
+            let step = all.step(plan);
             listed.retain(|(it, _)| match Some(it.shard) == plan.feedback_shard() {
                 true => plan.tables_from(step).chain([step]).any(|needed| needed == it.step),
                 false => it.step == step,
             });
-            (step, listed)
+            let is_own = matches!(self.place, Place::Kept(_)) && !store.ends_with(FOREIGN_STORE);
+            ((step, is_own), listed)
         });
-        let (_, listed) = sets.filter(|(step, _)| *step > 0).max_by_key(|(step, _)| *step)?;
+        let ((_, is_own), listed) = sets.filter(|(it, _)| it.0 > 0).max_by_key(|(it, _)| *it)?;
 
         let files = listed.iter().map(|(it, blobs)| blobs.join(it.blob.hash.to_string()));
         let files = files.map(Content::Stored).collect();
         let checkpoints = listed.into_iter().map(|(checkpoint, _)| checkpoint).collect();
-        let parcel = Parcel { checkpoints, ..Parcel::default() };
+        let mut parcel = Parcel { checkpoints, ..Parcel::default() };
+        let digest = parcel.digest(plan);
+        if let Some(known) = known.iter().find(|known| known.digest == digest) {
+            parcel.first = known.first;
+            parcel.sources.clone_from(&known.sources);
+        } else if !is_own {
+            parcel.add_source(UNKNOWN_SOURCE);
+        }
         self.contents.lock().stored.insert(run, Shelved { parcel: parcel.clone(), files });
         Some(parcel)
+    }
+
+    pub(super) fn provenance(&self) -> Vec<Provenance> {
+        let contents = self.contents.lock();
+        let all = contents.stored.iter().map(|(run, Shelved { parcel, .. })| Provenance {
+            digest: parcel.digest(self.plan.run_plan(*run)),
+            first: parcel.first,
+            sources: parcel.sources.clone(),
+        });
+        all.collect()
     }
 
     /// Offers the progress of this machine's own run to peers; `None` ends that.
@@ -249,15 +309,27 @@ impl Shelf {
         if is_new {
             self.contents.lock().made.insert(run);
         }
+        let is_foreign = set.parcel.is_foreign_to(self.machine);
         let disk = if let Place::Kept(stamp) = self.place {
             if is_new {
                 Catalogue::of(&self.env).record_before(self.entry(run), stamp);
             }
-            StateDir::of(&self.env)?.claim_in(&self.env, spec, StoreUser::Train)?
+            let state = StateDir::of(&self.env)?;
+            if is_foreign {
+                Disk::open_in(&self.env, &state.claim_folder(spec)?.join(FOREIGN_STORE), spec)?
+            } else {
+                state.claim_in(&self.env, spec, StoreUser::Train)?
+            }
         } else {
             Disk::open_in(&self.env, &folder, spec)?
         };
+        if let Some((has_secret, has_allow_list)) = self.guards {
+            Guard::enforce(&disk, has_secret, has_allow_list, false)?;
+        }
         disk.replace(&set.checkpoints())?;
+        if !is_foreign {
+            self.remove_foreign(run);
+        }
         Ok(Some(disk.blobs().to_owned()))
     }
 
@@ -269,21 +341,37 @@ impl Shelf {
         let _writing = self.writing.lock();
         let mut contents = self.contents.lock();
         contents.stored.remove(&run);
-        let folder = self.folder(run).filter(|_| contents.made.remove(&run));
+        let is_made = contents.made.remove(&run);
         drop(contents);
 
-        let Some(folder) = folder else { return };
         let is_kept = matches!(self.place, Place::Kept(_));
-        let layout = if is_kept { owned_files::run } else { owned_files::store };
-        // Another command may be training the run.
-        let state = Catalogue::of(&self.env).state();
-        if is_kept && state.run(self.plan.run_id(run)).is_some_and(|kept| kept.in_use) {
-            return;
+        if !is_made || (is_kept && self.has_other_user(run)) {
+            return self.remove_foreign(run);
         }
+        let Some(folder) = self.folder(run) else { return };
+        let layout = if is_kept { owned_files::run } else { owned_files::store };
         match OwnedFiles::find(&folder, layout).delete() {
             Ok(()) if is_kept => Catalogue::of(&self.env).forget(&self.entry(run)),
             Ok(()) => {}
             Err(error) => tracing::warn!(%error, "the checkpoints of a run stay"),
+        }
+    }
+
+    /// Whether another command trains this kept run, or has done so.
+    fn has_other_user(&self, run: u16) -> bool {
+        let kept = Catalogue::of(&self.env).state().run(self.plan.run_id(run));
+        kept.is_some_and(|kept| {
+            let mut origins = kept.stores.iter().flat_map(|store| Origin::all(store));
+            kept.in_use || kept.log().is_some() || origins.any(|origin| origin.flags.is_some())
+        })
+    }
+
+    fn remove_foreign(&self, run: u16) {
+        let folder = self.folder(run).filter(|_| matches!(self.place, Place::Kept(_)));
+        if let Some(store) = folder.map(|it| it.join(FOREIGN_STORE)).filter(|it| it.is_dir())
+            && let Err(error) = OwnedFiles::find(&store, owned_files::store).delete()
+        {
+            tracing::warn!(%error, "the checkpoints of a run stay");
         }
     }
 
@@ -317,9 +405,9 @@ impl Shelf {
     pub(super) fn lend(&self, run: u16) -> Option<Parcel> {
         let Contents { stored, latest, lent, .. } = &mut *self.contents.lock();
         let shelved = stored.get(&run).map(|shelved| &shelved.parcel);
-        let plan = self.plan.spec(run).run_plan();
+        let plan = self.plan.run_plan(run);
         let further = latest.as_ref().filter(|(number, set)| {
-            *number == run && shelved.is_none_or(|it| it.step(&plan) <= set.parcel.step(&plan))
+            *number == run && shelved.is_none_or(|it| it.step(plan) <= set.parcel.step(plan))
         });
         let Some((_, set)) = further else { return shelved.cloned() };
 

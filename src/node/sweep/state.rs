@@ -66,8 +66,20 @@ impl State {
         self.revision
     }
 
+    /// Has the results saved again, with the provenance of new checkpoints.
+    pub(super) fn touch(&mut self) {
+        self.revision += 1;
+    }
+
     pub(super) fn has_seen(&self, id: u64) -> bool {
         self.seen.contains(&id) || self.records.contains_key(&id)
+    }
+
+    fn mark_seen(&mut self, id: u64) {
+        if self.seen.len() >= MAX_SEEN {
+            self.seen.clear();
+        }
+        self.seen.insert(id);
     }
 
     pub(super) fn record(&self, id: u64) -> Option<Record> {
@@ -80,7 +92,7 @@ impl State {
 
     /// `opened` is what [`Record::open`] has made of it.
     pub(super) fn add_record(&mut self, record: Record, opened: Option<(u16, Claim, Statement)>) {
-        let Some((run, claim, statement)) = opened else { return };
+        let Some((run, claim, statement)) = opened else { return self.mark_seen(record.id()) };
         self.records.insert(claim.id, (run, record, statement));
         self.sweep.claims_mut().add(run, claim);
         self.drop_refuted();
@@ -103,12 +115,9 @@ impl State {
         let stands = |id: &u64, run: u16| claims.of(run).iter().any(|claim| claim.id == *id);
         let dropped =
             Vec::from_iter(self.records.extract_if(.., |id, (run, ..)| !stands(id, *run)));
-        if self.seen.len() >= MAX_SEEN {
-            self.seen.clear();
-        }
 
         for (id, (_, record, statement)) in dropped {
-            self.seen.insert(id);
+            self.mark_seen(id);
             if let Some(machine) = record.machine()
                 && self.sweep.claims().banned().contains(&machine)
                 && self.named.insert(machine)
@@ -139,7 +148,7 @@ impl State {
     pub(super) fn may_resume(&self, run: u16, held: &Held) -> bool {
         let claims = self.sweep.claims();
         claims.of(run).iter().any(|claim| claim.model == held.digest)
-            || held.sources.iter().all(|source| !claims.banned().contains(source))
+            || held.sources.iter().all(|source| claims.may_build_on(source))
     }
 
     /// Whether another member's checkpoints are of use here.
@@ -209,7 +218,7 @@ impl State {
         let members = Vec::from_iter(peers.chain([(own_name, &own, &self.curve)]));
 
         let rows = plan.numbers().zip(plan.runs()).map(|(run, planned)| {
-            let mut row = Row::new(plan.run_id(run), planned.settings.clone(), plan.parts(run));
+            let mut row = Row::new(plan.run_id(run), planned.settings.clone(), plan.set(run));
             let claims = self.sweep.claims();
             if let Some((_, _, statement)) =
                 claims.result(run).and_then(|it| self.records.get(&it.id))

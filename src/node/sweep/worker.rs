@@ -97,6 +97,9 @@ fn perform(shared: &Shared, pool: &Pool, work: Work) -> Result<(), JoinError> {
         Err(Stop::Diverged(diverged)) => (DIVERGED, Outcome::diverged(&diverged.to_string())),
         Err(stop) => return stop.into_failure(),
     };
+    if let Err(stop) = training.make_checkable() {
+        return stop.into_failure();
+    }
     let Parcel { first, sources, curve, .. } = training.origin;
     shared.publish(
         number,
@@ -176,6 +179,15 @@ impl Training<'_> {
         Ok(first)
     }
 
+    /// Gives this machine's first result a first chapter. Without one, peers would train the whole run to check it.
+    fn make_checkable(&mut self) -> Result<(), Stop> {
+        let can_be_probed = self.shared.state().sweep.claims().can_be_probed();
+        if self.origin.first.is_none() && self.shared.net().is_some() && !can_be_probed {
+            self.origin.first = Some(self.probe()?);
+        }
+        Ok(())
+    }
+
     /// The furthest checkpoints of the run, from this machine or from a peer.
     fn furthest(&self) -> Result<Option<Set>, Stop> {
         let (shared, run) = (self.shared, self.number);
@@ -199,12 +211,14 @@ impl Training<'_> {
     /// Resumes from `start`, unless its first chapter is false or its bytes are no checkpoints.
     fn resume(&mut self, start: Option<Set>) -> Result<Sequential, Stop> {
         let mut sequential = self.sequential()?;
-        let Some(start) = start else { return Ok(sequential) };
-        let Parcel { first, sources, .. } = &start.parcel;
-        let me = self.shared.options.machine.id().key();
-        let is_foreign = sources.iter().any(|source| *source != me);
-        if is_foreign && self.shared.options.audit_percent > 0 && *first != Some(self.probe()?) {
-            return Ok(sequential);
+        let Some(mut start) = start else { return Ok(sequential) };
+        if start.parcel.is_foreign_to(self.shared.options.machine.id().key()) {
+            if self.shared.options.audit_percent == 0 {
+                // A machine signs only a first chapter that it has computed.
+                start.parcel.first = None;
+            } else if start.parcel.first != Some(self.probe()?) {
+                return Ok(sequential);
+            }
         }
 
         if sequential.resume(&start.checkpoints()) > 0 {
@@ -233,7 +247,11 @@ impl Training<'_> {
         let mut stored = Instant::now();
         let mut latest = None;
         while let Some(from) = sequential.step() {
-            let course = self.chapter(&mut sequential, self.plan.chapter_of(from))?;
+            let course = self.chapter(&mut sequential, self.plan.chapter_of(from));
+            if from == 0 && matches!(course, Err(Stop::Diverged(_))) {
+                self.origin.first = Some(DIVERGED);
+            }
+            let course = course?;
             let end = self.plan.chapter_end(from);
             let is_chapter_done = sequential.step() == Some(end);
             if is_chapter_done {
