@@ -16,7 +16,7 @@ use ffp2p_net::{Handle, Progress};
 use ffp2p_proto::{
     Hash, NodeId, Time,
     requests::MachineKey,
-    sweep::{Course, DONE, Options, Sweep, Transfer, Work},
+    sweep::{Course, DONE, Held, Options, Sweep, Transfer, Work},
 };
 use parking_lot::{Mutex, MutexGuard};
 use tokio::{runtime, time::sleep};
@@ -53,6 +53,8 @@ pub(super) struct Shared {
     net: Option<(Handle, runtime::Handle)>,
     inputs: Mutex<Option<Arc<Inputs>>>,
     state: Mutex<State>,
+    /// Held while a run's checkpoints are replaced, on the shelf and in the state.
+    keeping: Mutex<()>,
     /// When the results were last written, and their revision.
     saved: Mutex<(Instant, u64)>,
     is_on_disk: bool,
@@ -93,6 +95,7 @@ impl Shared {
             net: net.map(|net| (net, runtime::Handle::current())),
             inputs: Mutex::default(),
             state: Mutex::new(State::new(sweep)),
+            keeping: Mutex::default(),
             saved: Mutex::new((Instant::now(), u64::MAX)),
             is_on_disk: false,
             is_active: AtomicBool::new(false),
@@ -332,14 +335,25 @@ impl Shared {
         Ok(Outcome::Done { model: model.hash().to_string(), score })
     }
 
+    /// Whether these checkpoints are of a run whose model has arrived meanwhile.
+    fn is_overtaken(&self, run: u16, held: &Held) -> bool {
+        held.permille < DONE && self.state().sweep.holds_model(run)
+    }
+
     pub(super) fn keep(&self, run: u16, set: &Set) {
+        let _keeping = self.keeping.lock();
+        let held = set.parcel.held(self.plan.run_plan(run));
+        if self.is_overtaken(run, &held) {
+            return;
+        }
+
         let written = self.shelf.keep(run, set);
+        self.save();
         let mut state = self.state();
-        state.sweep.set_held(run, Some(set.parcel.held(self.plan.run_plan(run))));
+        state.sweep.set_held(run, Some(held));
         if let Err(error) = written {
             state.note_once(format!("{error}; such checkpoints last only until this command ends"));
         }
-        state.touch();
     }
 
     /// Keeps a fetched set if it is still wanted.
@@ -354,6 +368,10 @@ impl Shared {
     /// Offers the progress of this machine's run to its peers.
     pub(super) fn offer(&self, run: u16, set: Arc<Set>) {
         let held = set.parcel.held(self.plan.run_plan(run));
+        let _keeping = self.keeping.lock();
+        if self.is_overtaken(run, &held) {
+            return;
+        }
         self.shelf.set_latest(Some((run, set)));
         self.state().sweep.set_held(run, Some(held));
     }

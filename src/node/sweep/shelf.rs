@@ -345,7 +345,9 @@ impl Shelf {
         drop(contents);
 
         let is_kept = matches!(self.place, Place::Kept(_));
-        if !is_made || (is_kept && self.has_other_user(run)) {
+        if !is_made {
+            return;
+        } else if is_kept && self.has_other_user(run) {
             return self.remove_foreign(run);
         }
         let Some(folder) = self.folder(run) else { return };

@@ -66,11 +66,6 @@ impl State {
         self.revision
     }
 
-    /// Has the results saved again, with the provenance of new checkpoints.
-    pub(super) fn touch(&mut self) {
-        self.revision += 1;
-    }
-
     pub(super) fn has_seen(&self, id: u64) -> bool {
         self.seen.contains(&id) || self.records.contains_key(&id)
     }

@@ -183,6 +183,8 @@ impl Training<'_> {
     fn make_checkable(&mut self) -> Result<(), Stop> {
         let can_be_probed = self.shared.state().sweep.claims().can_be_probed();
         if self.origin.first.is_none() && self.shared.net().is_some() && !can_be_probed {
+            // The probe's time must not count as that of the run.
+            self.shared.advance(DONE);
             self.origin.first = Some(self.probe()?);
         }
         Ok(())

@@ -120,15 +120,18 @@ pub fn short_key(key: &[u8; 32]) -> u64 {
 struct Peer {
     machine: MachineKey,
     status: Status,
-    /// When it first took each run, so that taking one anew buys it no time.
-    starts: BTreeMap<u16, Time>,
+    /// Its time on each run until it was last heard, so that taking one anew buys it no time.
+    spent_ms: BTreeMap<u16, u64>,
+    heard: Time,
     /// When its work last advanced.
     advanced: Time,
 }
 
 impl Peer {
     fn ms_on(&self, run: u16, now: Time) -> u64 {
-        self.starts.get(&run).map_or(0, |start| now.since(*start))
+        let is_on_it = self.status.work.is_some_and(|work| work.run() == run);
+        let since_heard = if is_on_it { now.since(self.heard) } else { 0 };
+        self.spent_ms.get(&run).unwrap_or(&0) + since_heard
     }
 }
 
@@ -141,6 +144,8 @@ struct Lease {
     start: Option<(u16, Time)>,
     /// Whether the run had a result already, of which only the model was lost.
     is_repeat: bool,
+    /// Whether the table waited for this work, as a check of another machine.
+    is_check: bool,
 }
 
 /// One member's knowledge and decisions.
@@ -208,12 +213,14 @@ impl Sweep {
             .as_ref()
             .filter(|old| old.status.work == status.work && old.status.permille >= status.permille);
         let advanced = stalled.map_or(now, |old| old.advanced);
-        let mut starts = old.map(|old| old.starts).unwrap_or_default();
-        if let Some(Work::Train(run) | Work::Team(run)) = status.work {
-            starts.entry(run).or_insert(now);
-        }
+        let last_run = old.as_ref().and_then(|old| {
+            let run = old.status.work?.run();
+            Some((run, old.ms_on(run, now)))
+        });
+        let mut spent_ms = old.map(|old| old.spent_ms).unwrap_or_default();
+        spent_ms.extend(last_run);
         if self.peers.len() < MAX_MEMBERS {
-            self.peers.insert(id, Peer { machine, status, starts, advanced });
+            self.peers.insert(id, Peer { machine, status, spent_ms, heard: now, advanced });
         }
     }
 
@@ -307,7 +314,8 @@ impl Sweep {
         let work = self.choose(now)?;
         self.deferred_since = None;
         let is_repeat = !self.claims.of(work.run()).is_empty();
-        self.lease = Some(Lease { work, permille: 0, start: None, is_repeat });
+        let is_check = self.is_check(work);
+        self.lease = Some(Lease { work, permille: 0, start: None, is_repeat, is_check });
         Some(work)
     }
 
@@ -335,6 +343,7 @@ impl Sweep {
 
         let others = waiting.iter().rev().map(|run| Work::Train(*run));
         let checks = checks.iter().map(|(_, work)| *work);
+        let checks = checks.filter(|work| !self.is_under_way(*work, now));
         let backups = self.overdue(now).map(Work::Train);
         let seats = self.team_seats().filter(|_| self.may_team_up());
         let open = others.chain(checks).chain(backups).chain(seats);
@@ -437,6 +446,16 @@ impl Sweep {
         checks
     }
 
+    fn is_check(&self, work: Work) -> bool {
+        self.checks().iter().any(|(_, check)| *check == work)
+    }
+
+    /// Whether a peer does this work, and is not late with it.
+    fn is_under_way(&self, work: Work, now: Time) -> bool {
+        let mut peers = self.peers().filter(|(_, peer)| peer.status.work == Some(work));
+        peers.any(|(_, peer)| !self.is_late(work.run(), peer, now))
+    }
+
     /// The machines of which nothing has been checked, each with its cheapest check.
     fn unprobed(&self) -> Vec<(MachineKey, Work)> {
         let mut found = BTreeMap::new();
@@ -500,12 +519,13 @@ impl Sweep {
         let Some(lease) = &mut self.lease else { return Course::Yield };
         lease.permille = permille;
         let (first, since) = *lease.start.get_or_insert((permille, now));
-        let Lease { work, is_repeat, .. } = *lease;
+        let Lease { work, is_repeat, is_check, .. } = *lease;
         let run = work.run();
         // A repeat goes on although a peer offers the model, because that peer may never deliver it.
         let is_wanted = self.claims.of(run).is_empty()
             || (is_repeat && !self.holds_model(run) && self.kept().contains(&run));
-        if !self.is_ready || (work.trains(run) && !is_wanted) {
+        let is_settled = is_check && work == Work::Audit(run) && !self.is_check(work);
+        if !self.is_ready || is_settled || (work.trains(run) && !is_wanted) {
             return Course::Yield;
         }
         if work == Work::Team(run) {
