@@ -299,7 +299,7 @@ impl Room {
     fn assert_true_results(&self, at: usize, seed: u64) {
         let sweep = &self.machines[at].sweep;
         for run in 0..self.runs.len() as u16 {
-            let result = sweep.claims().result(run).unwrap();
+            let result = sweep.claims().result(run).expect("a result");
             let expected = (digest("model", run, None), Some(true_merit(run)));
             assert_eq!((result.model, result.merit), expected, "seed {seed}, run {run}");
         }

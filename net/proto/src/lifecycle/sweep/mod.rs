@@ -324,6 +324,7 @@ impl Sweep {
         let is_possible = |work: &Work| !self.is_resting(work.run(), me, now);
         let workers = self.workers();
         let waiting = self.waiting(now);
+        let shuffled = self.in_own_order(waiting.clone());
         let checks = self.checks();
 
         // While there is much left to do, an audit delays nobody.
@@ -336,12 +337,15 @@ impl Sweep {
         let place = workers.iter().position(|(id, ..)| *id == me)?;
         let is_own =
             |run: &&u16| self.held.contains_key(run) || usize::from(**run) % workers.len() == place;
-        let own = waiting.iter().filter(is_own).map(|run| Work::Train(*run));
+        let own = shuffled.iter().filter(is_own).map(|run| Work::Train(*run));
         if let Some(work) = duties.chain(audit).chain(own).find(is_possible) {
             return Some(work);
         }
 
-        let others = waiting.iter().rev().map(|run| Work::Train(*run));
+        // Idle members that know of each other count their places in one list.
+        let idle = workers.iter().filter(|(.., work)| work.is_none()).count();
+        let others = if idle > 1 { &waiting } else { &shuffled };
+        let others = others.iter().rev().map(|run| Work::Train(*run));
         let checks = checks.iter().map(|(_, work)| *work);
         let checks = checks.filter(|work| !self.is_under_way(*work, now));
         let backups = self.overdue(now).map(Work::Train);
@@ -357,6 +361,15 @@ impl Sweep {
         let before = workers[..place].iter().filter(|(.., work)| work.is_none()).count();
         let turns = now.since(*self.deferred_since.get_or_insert(now)) / TURN_MS;
         open.get(before >> turns.min(8)).copied().or(audit)
+    }
+
+    /// Members that come free at once have not yet heard of each other, so each takes equal runs in an order of its own.
+    fn in_own_order(&self, mut runs: Vec<u16>) -> Vec<u16> {
+        runs.sort_by_cached_key(|run| {
+            let lot = Hash::of(&[&self.options.me.0[..], &run.to_le_bytes()].concat());
+            (Reverse(self.runs[usize::from(*run)].cost), lot)
+        });
+        runs
     }
 
     fn is_resting(&self, run: u16, peer: NodeId, now: Time) -> bool {
