@@ -27,6 +27,15 @@ ip addr add 10.77.0.1/24 dev lan; for it in lo far lan; do ip link set $it up; d
 QUOTA_US = 4_000
 SETTLE_S = 2
 BASELINE_ROUNDS = 2
+REMOVAL_S = 30
+
+
+def remove_group(group: Path) -> None:
+    """A killed node's children may outlast it for a moment."""
+    deadline = time.monotonic() + REMOVAL_S
+    while (group / "tasks").read_text() and time.monotonic() < deadline:
+        time.sleep(0.1)
+    group.rmdir()
 
 
 def start(stack: ExitStack, home: Path, words: list[str], share: float | None = None) -> subprocess.Popen[bytes]:
@@ -34,7 +43,7 @@ def start(stack: ExitStack, home: Path, words: list[str], share: float | None = 
     if share:
         group = Path(f"/sys/fs/cgroup/cpu/sweep-{os.getpid()}-{home.name}")
         group.mkdir()
-        stack.callback(group.rmdir)
+        stack.callback(remove_group, group)
         (group / "cpu.cfs_period_us").write_text(str(int(QUOTA_US / share)))
         (group / "cpu.cfs_quota_us").write_text(str(QUOTA_US))
         words = ["sh", "-c", 'echo $$ >"$0"/cgroup.procs; exec "$@"', str(group), *words]

@@ -71,7 +71,7 @@ pub(super) fn run_line(run: &ComparedRun, metric: Option<&str>) -> String {
         (None, Some((validation, test))) => {
             format!("validation {}, test {}", in_words(validation), in_words(test))
         }
-        _ if run.percent % 100 > 0 => format!("{}, {} %", run.state, run.percent),
+        _ if (1..100).contains(&run.percent) => format!("{}, {} %", run.state, run.percent),
         _ => run.state.clone(),
     };
     if !run.machines.is_empty() {

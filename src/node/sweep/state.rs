@@ -108,10 +108,10 @@ impl State {
         self.revision += 1;
         let claims = self.sweep.claims();
         let stands = |id: &u64, run: u16| claims.of(run).iter().any(|claim| claim.id == *id);
-        let dropped =
-            Vec::from_iter(self.records.extract_if(.., |id, (run, ..)| !stands(id, *run)));
+        let dropped = self.records.iter().filter(|(id, (run, ..))| !stands(id, *run));
 
-        for (id, (_, record, statement)) in dropped {
+        for id in Vec::from_iter(dropped.map(|(id, _)| *id)) {
+            let Some((_, record, statement)) = self.records.remove(&id) else { continue };
             self.mark_seen(id);
             if let Some(machine) = record.machine()
                 && self.sweep.claims().banned().contains(&machine)

@@ -41,7 +41,8 @@ const scoreOf = (metric) => (value) => {
 function colours({ groups, runs }) {
   const first = (/** @type {Group} */ group) => runs.findIndex(({ run }) => group.runs.includes(run));
   const ordered = groups.toSorted((one, other) => first(one) - first(other));
-  return new Map(ordered.flatMap((group, at) => group.runs.map((run) => [run, css(machine(at + 1))])));
+  const colour = (/** @type {number} */ at) => css(/** @type {[number, number, number]} */ (machine(at + 1)));
+  return new Map(ordered.flatMap((group, at) => group.runs.map((run) => [run, colour(at)])));
 }
 
 /**
