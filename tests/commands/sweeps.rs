@@ -116,7 +116,9 @@ fn a_diverged_run_is_a_row_and_the_table_is_there_as_text_and_as_csv() {
 #[test]
 fn a_longer_sweep_needs_the_secret_that_its_runs_had() {
     let machines = Machines::on_this_host();
-    let secret = "--secret=correct horse battery staple";
+    let file = machines.folder("files").join("secret");
+    std::fs::write(&file, "correct horse").unwrap();
+    let secret = &*format!("--secret={}", file.display());
     comparison(&sweep(&machines, &[&SMALL[..], &["--vary=seed=1..2", secret]].concat()));
 
     let Outcome { code, err, .. } = sweep(&machines, &[&SMALL[..], &["--vary=seed=1..3"]].concat());

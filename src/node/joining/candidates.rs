@@ -12,8 +12,7 @@ use super::discovery::{Discovery, FoundRun};
 use crate::{
     env::Env,
     node::{
-        JoinError, description::preparation::Preparation, lifecycle::offers::PastRun,
-        sweep::looking::saved,
+        JoinError, description::preparation::Preparation, lifecycle::offers::PastRun, sweep::Saved,
     },
     store::kept::{
         catalogue::{Catalogue, Entry, Index, Pending, Role, Storage},
@@ -232,7 +231,7 @@ impl<'a> Candidates<'a> {
         for (number, entry) in self.index.runs().enumerate() {
             let is_known = self.all.iter().any(|known| known.network_id == Some(entry.network_id));
             let is_here =
-                || saved(&self.env, entry.run).is_some() || !entry.stores(&state).is_empty();
+                || Saved::find(&self.env, entry.run).is_some() || !entry.stores(&state).is_empty();
             if is_known || (entry.role != Role::Asked && !is_here()) {
                 continue;
             }

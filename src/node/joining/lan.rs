@@ -23,7 +23,7 @@ use crate::{
         description::run_info,
         driver::Node,
         invitation::{Invited, Member},
-        lifecycle::exporting::{Query, export},
+        lifecycle::{export_query::Query, exporting::export},
         types::Settings,
     },
     spec::Run,

@@ -9,6 +9,7 @@ use tokio::time::sleep;
 
 use super::{
     MISSING,
+    export_query::Query,
     lookout::{Lookout, TICK},
     offers::{find_offer, past_runs, send_receipt},
     sweep_export::{best_of, named_run},
@@ -29,7 +30,7 @@ use crate::{
             model_fetching::{IfUnfinished, STOPPED, from_lan},
             search::{SEARCH_TIMEOUT, search},
         },
-        sweep::{is_sweep, looking::saved},
+        sweep::{Saved, is_sweep},
     },
     spec::Spec,
     store::{
@@ -49,20 +50,6 @@ const LOST: Duration = Duration::from_secs(5);
 
 const ELSEWHERE: &str =
     "`ffp2p runs` lists the runs, --run ID takes one, and --store DIR reads another folder";
-
-/// What the user has asked of `export`.
-#[derive(Clone, Copy)]
-pub(crate) struct Query<'a> {
-    pub(crate) asked: Option<&'a str>,
-    pub(crate) if_unfinished: IfUnfinished,
-    pub(crate) which: Which,
-    /// Whether a run counts that is only on this disk.
-    pub(crate) takes_stored: bool,
-    /// Whether a run is waited for while its data are being read.
-    pub(crate) awaits_start: bool,
-    /// Refuses a run before its model is waited for.
-    pub(crate) check: &'a (dyn Fn(&Spec) -> Result<(), JoinError> + Sync),
-}
 
 pub(crate) async fn export(
     env: &Env,
@@ -441,7 +428,7 @@ fn origins(env: &Env, run: &Candidate) -> impl Iterator<Item = Origin> {
 
 fn is_stored_whole(env: &Env, run: &Candidate) -> bool {
     if let Some(sweep) = run.run.filter(|id| is_sweep(*id)) {
-        return saved(env, sweep).is_some();
+        return Saved::find(env, sweep).is_some();
     }
     match kept(env, run) {
         Some(kept) => !kept.in_use && kept.is_complete(),

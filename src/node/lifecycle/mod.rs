@@ -2,6 +2,7 @@
 
 pub(crate) mod archive;
 pub(crate) mod bookkeeper;
+pub(crate) mod export_query;
 pub(crate) mod exporting;
 pub(crate) mod follower;
 pub(crate) mod lookout;

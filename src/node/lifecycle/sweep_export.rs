@@ -4,7 +4,7 @@ use ffp2p_net::Config;
 use ffp2p_proto::Hash;
 use tokio::time::sleep;
 
-use super::{exporting::Query, lookout::TICK};
+use super::{export_query::Query, lookout::TICK};
 use crate::{
     env::Env,
     events::{

@@ -19,7 +19,7 @@ use tokio::{
 };
 
 use super::{
-    exchange::{ANSWER_TIMEOUT, Question, TICK},
+    messages::{ANSWER_TIMEOUT, Question, TICK},
     shared::Shared,
     shelf::{Parcel, Set},
 };

@@ -9,27 +9,24 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bytes::Bytes;
 use ffp2p_net::{Event, Handle, is_node_name};
 use ffp2p_proto::{
-    BlobRef, Message, NodeId,
-    sweep::{MAX_CLAIMS, MAX_RUNS, Status, short_key},
+    Message, NodeId,
+    sweep::{MAX_CLAIMS, MAX_RUNS},
 };
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::{
     sync::mpsc,
     task::JoinSet,
-    time::{MissedTickBehavior, interval, timeout},
+    time::{MissedTickBehavior, interval},
 };
 
 use super::{
-    member::Purpose,
-    outcome::{Curve, MAX_RECORD_BYTES, Record},
+    messages::{Bulletin, Question, TICK},
+    options::Purpose,
+    outcome::Record,
     shared::Shared,
 };
 use crate::node::peers::bulletins::read_bulletin;
-
-pub(super) const TICK: Duration = Duration::from_millis(100);
 
 /// A helper reads one bulletin unasked in this time, however large the room is.
 const POLL: Duration = Duration::from_secs(1);
@@ -37,84 +34,12 @@ const POLL: Duration = Duration::from_secs(1);
 /// A machine that somebody watches reads each bulletin this often.
 const WATCHED_POLL: Duration = Duration::from_secs(2);
 
-pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
-
 /// A new member takes no work for this long, or else until it has heard every peer that it is connected to.
 const MAX_SETTLING: Duration = Duration::from_secs(3);
 const MIN_SETTLING: Duration = Duration::from_millis(200);
 
 /// The most records that one bulletin can make a member fetch.
 const MAX_LISTED: usize = MAX_RUNS * (MAX_CLAIMS + 2);
-
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Bulletin {
-    pub(super) name: String,
-    pub(super) status: Status,
-    pub(super) records: Vec<u64>,
-    /// The curve of the run that it trains.
-    pub(super) curve: Curve,
-}
-
-impl Bulletin {
-    /// Whether the others must hear of this one at once. Progress and the records of others can wait.
-    fn is_news_after(&self, old: &Self) -> bool {
-        let essence = |Self { status, .. }: &Self| {
-            let mut status = Status { permille: 0, ..status.clone() };
-            status.held.retain(|_, permille| *permille == ffp2p_proto::sweep::DONE);
-            status
-        };
-        essence(self) != essence(old)
-    }
-}
-
-/// What a member is asked besides blobs. It travels as the index of a file whose hash is a mark.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Question {
-    Record(u64),
-    Parcel(u16),
-}
-
-const RECORD_MARK: [u8; 32] = [1; 32];
-const PARCEL_MARK: [u8; 32] = [2; 32];
-
-impl Question {
-    pub(super) fn of(file: BlobRef) -> Option<Self> {
-        match (file.hash.0, file.size) {
-            (PARCEL_MARK, run) => Some(Self::Parcel(run.try_into().ok()?)),
-            (hash, 0) if hash[8..] == RECORD_MARK[8..] => Some(Self::Record(short_key(&hash))),
-            _ => None,
-        }
-    }
-
-    fn file(self) -> BlobRef {
-        let (hash, size) = match self {
-            Self::Parcel(run) => (PARCEL_MARK, run.into()),
-            Self::Record(id) => {
-                let mut hash = RECORD_MARK;
-                hash[..8].copy_from_slice(&id.to_be_bytes());
-                (hash, 0)
-            }
-        };
-        BlobRef { hash: ffp2p_proto::Hash(hash), size }
-    }
-
-    pub(super) async fn ask<T: DeserializeOwned>(self, net: &Handle, peer: NodeId) -> Option<T> {
-        let bytes = timeout(ANSWER_TIMEOUT, net.fetch_index(peer, self.file())).await.ok()?.ok()?;
-        let is_too_long = matches!(self, Self::Record(_)) && bytes.len() > MAX_RECORD_BYTES;
-        serde_json::from_slice(&bytes).ok().filter(|_| !is_too_long)
-    }
-}
-
-pub(super) fn answer(shared: &Shared, question: Question) -> Option<Bytes> {
-    let json = match question {
-        Question::Record(id) => serde_json::to_vec(&shared.state().record(id)?),
-        Question::Parcel(run) if shared.plan.numbers().contains(&run) => {
-            serde_json::to_vec(&shared.shelf.lend(run)?)
-        }
-        Question::Parcel(_) => return None,
-    };
-    json.ok().map(Bytes::from)
-}
 
 /// Reads a peer's bulletin and its new records. A peer that only fetches or looks has none.
 async fn read(shared: &Shared, net: &Handle, peer: NodeId) -> Option<Bulletin> {

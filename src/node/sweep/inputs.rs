@@ -1,21 +1,16 @@
-//! The data sets and networks of a sweep's runs, and all else that a member serves.
+//! The data sets and networks of a sweep's runs.
 //!
 //! Rule: runs with the same inputs share one open data set, which is fetched once.
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, OnceLock, Weak},
+    sync::{Arc, Weak},
 };
 
-use bytes::Bytes;
-use ffp2p_net::{BlobSource, Config, NoBlobs, cut, index_of};
-use ffp2p_proto::{BlobRef, Hash, NodeId};
+use ffp2p_net::{Config, NoBlobs};
+use ffp2p_proto::Hash;
 
-use super::{
-    exchange::{Question, answer},
-    plan::{Plan, PlannedRun},
-    shared::Shared,
-};
+use super::plan::{Plan, PlannedRun};
 use crate::{
     cache::models::kept_model,
     env::Env,
@@ -31,7 +26,6 @@ use crate::{
     },
     spec::Run,
     store::kept::summary::Summary,
-    system::activity::note_transfer,
     train::config::RunConfig,
 };
 
@@ -74,6 +68,11 @@ impl Inputs {
         Ok(inputs)
     }
 
+    /// What serves the input with this hash.
+    pub(super) fn serving(&self, hash: &Hash) -> Option<&Serving> {
+        self.0.values().map(|(_, serving)| serving).find(|serving| serving.has_input(hash))
+    }
+
     /// A run of the plan, ready to be trained or scored.
     pub(super) fn run(&self, env: &Env, planned: &PlannedRun) -> Result<Run, JoinError> {
         let unfit =
@@ -88,66 +87,5 @@ impl Inputs {
             return Err(ModelError::NoQuickModel.into());
         }
         Ok(Run { start: alike.start.clone(), ..run })
-    }
-}
-
-/// The blobs of a member.
-#[derive(Default)]
-pub(super) struct Served(OnceLock<Weak<Shared>>);
-
-impl Served {
-    /// The node has to exist before its member, whose id it gives.
-    pub(super) fn serve(&self, shared: &Arc<Shared>) {
-        self.0.get_or_init(|| Arc::downgrade(shared));
-    }
-
-    fn shared(&self) -> Option<Arc<Shared>> {
-        self.0.get()?.upgrade()
-    }
-
-    fn ask_inputs<T>(&self, hash: &Hash, ask: impl FnOnce(&Serving) -> Option<T>) -> Option<T> {
-        let inputs = self.shared()?.inputs()?;
-        let (_, serving) = inputs.0.values().find(|(_, serving)| serving.has_input(hash))?;
-        ask(serving)
-    }
-}
-
-impl BlobSource for Served {
-    fn get(&self, hash: &Hash) -> Option<Bytes> {
-        let Shared { env, plan, quick_file, .. } = &*self.shared()?;
-        if *hash == plan.blob().hash {
-            return Some(plan.file().clone());
-        }
-        let quick = plan.runs().iter().find_map(|run| run.quick.filter(|it| it.hash == *hash))?;
-        // A peer asks for one file in many parts.
-        let mut last = quick_file.lock();
-        if last.as_ref().is_none_or(|(name, _)| name != hash) {
-            *last = Some((*hash, kept_model(env, quick)?));
-        }
-        last.as_ref().map(|(_, file)| file.clone())
-    }
-
-    fn part(&self, hash: &Hash, offset: u64, len: u32) -> Option<Bytes> {
-        let of_inputs = || self.ask_inputs(hash, |serving| serving.part(hash, offset, len));
-        let of_file = || cut(&self.get(hash)?, offset, len);
-        self.shared()?.shelf.part(hash, offset, len).or_else(of_file).or_else(of_inputs)
-    }
-
-    fn index(&self, file: BlobRef) -> Option<Bytes> {
-        if let Some(question) = Question::of(file) {
-            return answer(&*self.shared()?, question);
-        }
-        self.ask_inputs(&file.hash, |serving| serving.index(file)).or_else(|| {
-            self.get(&file.hash)?;
-            index_of(file.size, |offset, len| self.part(&file.hash, offset, len))
-        })
-    }
-
-    fn image_width(&self, hash: &Hash) -> Option<usize> {
-        self.ask_inputs(hash, |serving| serving.image_width(hash))
-    }
-
-    fn on_served(&self, _: &Hash, _: NodeId) {
-        note_transfer();
     }
 }

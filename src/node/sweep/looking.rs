@@ -18,8 +18,8 @@ use super::{
     Member, MemberOptions, Place, Plan, Purpose, Saved,
     comparison::{Row, RowState},
     copying::{fetch_blob, fetch_set},
-    exchange::TICK,
     is_sweep,
+    messages::TICK,
 };
 use crate::{
     cache::models::kept_model,
@@ -32,10 +32,23 @@ use crate::{
         lifecycle::lookout::Lookout,
         sharing::Visit,
     },
+    store::kept::summary::Summary,
 };
 
 /// How long the members get to hand over a file, or to name a holder of a model.
 const PATIENCE: Duration = Duration::from_secs(15);
+
+impl Plan {
+    /// The sweep as if it had been found on the network.
+    pub(crate) fn as_found(&self) -> FoundRun {
+        let mut summary = Summary::default();
+        summary.name = Some(self.name().to_owned());
+        FoundRun {
+            sweep: Some(self.blob()),
+            ..FoundRun::from_spec(self.spec(0).clone(), self.id(), summary)
+        }
+    }
+}
 
 /// A file from any node of the sweep.
 async fn fetch_from_any(net: &Handle, sweep: Hash, blob: BlobRef) -> Option<Bytes> {
@@ -62,7 +75,9 @@ pub(crate) async fn fetch_plan(
     visitor: &Config,
 ) -> Result<Arc<Plan>, JoinError> {
     let is_its_plan = |plan: &Arc<Plan>| plan.id() == found.id;
-    if let Some(plan) = saved(env, found.id).and_then(|saved| saved.plan()).filter(is_its_plan) {
+    if let Some(plan) =
+        Saved::find(env, found.id).and_then(|saved| saved.plan()).filter(is_its_plan)
+    {
         return Ok(plan);
     }
 
@@ -78,14 +93,6 @@ pub(crate) async fn fetch_plan(
     Some(Arc::new(plan)).filter(is_its_plan).ok_or_else(|| unusable("its list is of another sweep"))
 }
 
-/// This machine's folder of a sweep.
-pub(crate) fn saved(env: &Env, id: Hash) -> Option<Saved> {
-    [true, false]
-        .into_iter()
-        .filter_map(|is_asked| Saved::of(env, id, is_asked))
-        .find(Saved::exists)
-}
-
 /// Reads what this disk has of a sweep, and with `live` also what its members say. `None` if there is neither.
 pub(crate) async fn look(
     env: &Env,
@@ -93,7 +100,7 @@ pub(crate) async fn look(
     live: Option<&FoundRun>,
     visitor: &Config,
 ) -> Result<Option<Member>, JoinError> {
-    let saved = saved(env, id);
+    let saved = Saved::find(env, id);
     let plan = match live {
         Some(found) => Some(fetch_plan(env, found, visitor).await?),
         None => saved.as_ref().and_then(Saved::plan),
@@ -140,7 +147,9 @@ pub(crate) async fn find_sweep(
     let mut all = Candidates::live(env, visitor, &around);
     all.add_recorded();
     all.retain(|run| {
-        run.run.is_some_and(|id| is_sweep(id) && (run.live.is_some() || saved(env, id).is_some()))
+        run.run.is_some_and(|id| {
+            is_sweep(id) && (run.live.is_some() || Saved::find(env, id).is_some())
+        })
     });
 
     let member = match all.select(asked)?.and_then(|run| Some((run.run?, run.live))) {

@@ -6,19 +6,19 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ffp2p_net::{Config, Handle, Machine, RunInfo};
+use ffp2p_net::{Config, Handle, RunInfo};
 use ffp2p_proto::phases::Standing;
 use tokio::{sync::mpsc, time::sleep};
 
 use super::{
     comparison::{Row, compare},
-    copying,
-    exchange::{self, TICK},
-    inputs::{Inputs, Served},
+    copying, exchange,
+    inputs::Inputs,
+    messages::TICK,
+    options::{MemberOptions, Purpose},
     plan::Plan,
-    saved::Saved,
+    served::Served,
     shared::Shared,
-    shelf::{Place, Shelf},
     worker,
 };
 use crate::{
@@ -33,31 +33,6 @@ use crate::{
 
 /// A member leaves a sweep that has been stopped for this long. It passes the news on meanwhile.
 const STOP_DELAY: Duration = Duration::from_secs(3);
-
-/// Why this machine is in a sweep.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
-    /// Its user wants the results, and the kept models.
-    Ask,
-    Help,
-    /// It takes no work, and tells nobody anything.
-    Look,
-}
-
-#[derive(Clone, Debug)]
-pub(crate) struct MemberOptions {
-    pub(crate) purpose: Purpose,
-    pub(crate) name: String,
-    pub(crate) machine: Machine,
-    /// `None` on one machine.
-    pub(crate) network: Option<(Config, ffp2p_proto::Config)>,
-    pub(crate) threads: usize,
-    pub(crate) nice: bool,
-    pub(crate) audit_percent: u64,
-    pub(crate) place: Place,
-    pub(crate) saved: Option<Saved>,
-    pub(crate) may_download: fn(&str) -> bool,
-}
 
 /// A member ends when it is dropped, and keeps what it has trained.
 pub(crate) struct Member {
@@ -84,7 +59,7 @@ impl Member {
         options: MemberOptions,
     ) -> Result<Self, JoinError> {
         let Some((network, _)) = &options.network else { return Self::alone(env, plan, options) };
-        Shelf::new(env, Arc::clone(&plan), &options).check_guards()?;
+        options.shelf(env, &plan).check_guards()?;
         let visits = options.purpose == Purpose::Look;
         let data = (!visits).then(|| about_absent_data(plan.spec(0), None));
         let network =

@@ -10,18 +10,23 @@ mod exchange;
 mod inputs;
 pub(crate) mod looking;
 mod member;
+mod messages;
+mod options;
 mod outcome;
 mod plan;
 mod reporter;
 mod saved;
+mod served;
 mod shared;
 mod shelf;
 mod state;
+mod stop;
 mod team;
 mod worker;
 
 pub(crate) use inputs::Inputs as SweepInputs;
-pub(crate) use member::{Member, MemberOptions, Purpose};
+pub(crate) use member::Member;
+pub(crate) use options::{MemberOptions, Purpose};
 pub(crate) use outcome::{Curve, Outcome};
 pub(crate) use plan::{
     Plan, PlannedRun, SetFacts, Settings, check_runs, is_sweep, is_team, read_header,

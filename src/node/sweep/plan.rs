@@ -15,12 +15,10 @@ use serde::{Deserialize, Serialize};
 use crate::{
     data::{Data, PRIVATE, counted},
     model::{TestParts, metric_of},
-    node::FoundRun,
     spec::{Spec, checkpoint::checkpoints_len},
     store::kept::{
         catalogue::{Entry, Role, Scope},
         choice::run_label,
-        summary::Summary,
     },
     train::sim::useful_machines,
 };
@@ -281,16 +279,6 @@ impl Plan {
     pub(crate) fn entry(&self, role: Role, scope: Scope) -> Entry {
         let entry = Entry::new(self.spec(0), role, scope);
         Entry { run: self.id, network_id: self.id, name: Some(self.name.clone()), ..entry }
-    }
-
-    /// The sweep as if it had been found on the network.
-    pub(crate) fn as_found(&self) -> FoundRun {
-        let mut summary = Summary::default();
-        summary.name = Some(self.name.clone());
-        FoundRun {
-            sweep: Some(self.blob),
-            ..FoundRun::from_spec(self.spec(0).clone(), self.id, summary)
-        }
     }
 
     pub(crate) fn in_words(&self) -> String {

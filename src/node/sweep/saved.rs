@@ -79,6 +79,14 @@ impl Saved {
         all
     }
 
+    /// This machine's folder of a sweep, if it has one.
+    pub(crate) fn find(env: &Env, id: Hash) -> Option<Self> {
+        [true, false]
+            .into_iter()
+            .filter_map(|is_asked| Self::of(env, id, is_asked))
+            .find(Self::exists)
+    }
+
     pub(crate) fn exists(&self) -> bool {
         self.0.join(PLAN).is_file()
     }

@@ -22,9 +22,9 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::{runtime, time::sleep};
 
 use super::{
-    exchange::{Bulletin, TICK},
     inputs::Inputs,
-    member::{MemberOptions, Purpose},
+    messages::{Bulletin, TICK},
+    options::{MemberOptions, Purpose},
     outcome::{Outcome, Record, Statement},
     plan::Plan,
     saved::{Results, Saved},
@@ -87,7 +87,7 @@ impl Shared {
         );
         let mut shared = Self {
             env: env.uninterruptible(),
-            shelf: Shelf::new(env, Arc::clone(&plan), &options),
+            shelf: options.shelf(env, &plan),
             plan,
             options,
             me,

@@ -17,11 +17,7 @@ use ffp2p_proto::{
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::{
-    member::{MemberOptions, Purpose},
-    outcome::Curve,
-    plan::Plan,
-};
+use super::{outcome::Curve, plan::Plan};
 use crate::{
     cache::{
         files::SHORT_HASH,
@@ -189,14 +185,19 @@ pub(super) struct Shelf {
 }
 
 impl Shelf {
-    pub(super) fn new(env: &Env, plan: Arc<Plan>, options: &MemberOptions) -> Self {
-        let shared = options.network.as_ref().filter(|_| options.purpose == Purpose::Ask);
+    pub(super) fn new(
+        env: &Env,
+        plan: Arc<Plan>,
+        place: Place,
+        machine: MachineKey,
+        guards: Option<(bool, bool)>,
+    ) -> Self {
         Self {
             env: env.clone(),
             plan,
-            place: options.place.clone(),
-            machine: options.machine.id().key(),
-            guards: shared.map(|(it, _)| (it.secret.is_some(), it.allowed.is_some())),
+            place,
+            machine,
+            guards,
             contents: Mutex::default(),
             writing: Mutex::default(),
         }

@@ -11,7 +11,7 @@ use ffp2p_proto::{
 
 use super::{
     comparison::{Row, RowState},
-    exchange::Bulletin,
+    messages::Bulletin,
     outcome::{Curve, Record, Statement},
     plan::Plan,
 };

@@ -16,10 +16,10 @@ use tokio::{
 };
 
 use super::{
-    exchange::TICK,
+    messages::TICK,
     shared::Shared,
     shelf::{Parcel, Set},
-    worker::Stop,
+    stop::Stop,
 };
 use crate::{
     events::Event,

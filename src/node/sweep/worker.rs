@@ -13,10 +13,11 @@ use ffp2p_proto::{
 
 use super::{
     copying::{accept, fetch_set},
-    exchange::TICK,
+    messages::TICK,
     outcome::{Curve, DIVERGED, Outcome, Statement},
     shared::Shared,
     shelf::{Parcel, Set, permille},
+    stop::Stop,
     team,
 };
 use crate::{
@@ -24,24 +25,11 @@ use crate::{
     node::JoinError,
     spec::Run,
     system::{activity::Working, pool::Pool},
-    train::{diverged::Diverged, schedule::Schedule, sequential::Sequential},
+    train::{schedule::Schedule, sequential::Sequential},
 };
 
 /// The progress of a run is stored and offered at the end of a chapter, but not more often than this.
 const STORE_INTERVAL: Duration = Duration::from_secs(5);
-
-/// Why a training has given no model.
-pub(super) enum Stop {
-    Yielded,
-    Diverged(Diverged),
-    Failed(JoinError),
-}
-
-impl<E: Into<JoinError>> From<E> for Stop {
-    fn from(error: E) -> Self {
-        Self::Failed(error.into())
-    }
-}
 
 /// Works until the member is closed.
 pub(super) fn run(shared: &Shared) {
@@ -115,15 +103,6 @@ fn perform(shared: &Shared, pool: &Pool, work: Work) -> Result<(), JoinError> {
         },
     );
     Ok(())
-}
-
-impl Stop {
-    fn into_failure(self) -> Result<(), JoinError> {
-        match self {
-            Self::Failed(error) => Err(error),
-            Self::Yielded | Self::Diverged(_) => Ok(()),
-        }
-    }
 }
 
 struct Training<'a> {

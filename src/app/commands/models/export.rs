@@ -23,7 +23,7 @@ use crate::{
     model::{FileKind, Model, Which, check_transformers_folder},
     node::{
         joining::{model_fetching::IfUnfinished, network::Online},
-        lifecycle::exporting::{Query, export},
+        lifecycle::{export_query::Query, exporting::export},
     },
     store::kept::{
         assembly::{assemble, run_in_store},
