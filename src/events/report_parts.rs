@@ -30,6 +30,14 @@ pub(crate) struct RunFacts {
 }
 
 #[derive(Debug, Serialize)]
+pub(crate) struct ColumnImportance {
+    /// Its name.
+    pub(crate) column: String,
+    /// The accuracy, `r2` or `micro_f1` that is lost when it is shuffled among the first 1,000 test rows.
+    pub(crate) lost: f64,
+}
+
+#[derive(Debug, Serialize)]
 pub(crate) struct CachedData {
     /// As `data rm` takes it.
     pub(crate) name: String,

@@ -8,9 +8,9 @@ use serde::Serialize;
 use super::{
     parts::{ConfusedPair, JobState},
     report_parts::{
-        BatchCost, CachedData, DataStatus, DryRun, Finding, Interface, Met, Multicast,
-        NewcomerSpeed, PeerStatus, PhaseCost, PlannedSettings, Remedy, RunFacts, ShardStatus,
-        Stall, Trainer, Tried,
+        BatchCost, CachedData, ColumnImportance, DataStatus, DryRun, Finding, Interface, Met,
+        Multicast, NewcomerSpeed, PeerStatus, PhaseCost, PlannedSettings, Remedy, RunFacts,
+        ShardStatus, Stall, Trainer, Tried,
     },
 };
 use crate::{
@@ -226,6 +226,9 @@ pub(crate) enum Report {
         /// The classes that the model lacks, with their numbers of samples. No other figure counts those.
         #[serde(skip_serializing_if = "BTreeMap::is_empty")]
         unknown_classes: BTreeMap<String, usize>,
+        /// For a table of 2 to 100 input columns: each of them, the most important first.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        importance: Vec<ColumnImportance>,
     },
     /// Of `eval`, for labels or a number.
     #[serde(rename = "eval")]
@@ -248,6 +251,9 @@ pub(crate) enum Report {
         /// The labels that the model lacks. No figure counts those.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         unknown_labels: Vec<String>,
+        /// For a table of 2 to 100 input columns: each of them, the most important first.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        importance: Vec<ColumnImportance>,
     },
     /// Of `inspect`.
     Inspect {

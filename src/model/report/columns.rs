@@ -8,6 +8,7 @@ use ndarray::Array2;
 use crate::{
     data::{Column, Data, Images, Label, Task},
     env::Env,
+    events::report_parts::ColumnImportance,
     ff::{Answers, epoch_order},
     model::{Model, WrongAnswer, labels::values_in},
     system::pool::Pool,
@@ -27,13 +28,19 @@ const MAX_QUOTED: usize = 120;
 const LINE: usize = 20;
 const LETTER: usize = 8;
 
-/// The accuracy, or the main metric, that is lost when each column is shuffled; `None` for images and very wide tables.
-pub(crate) fn importance(env: &Env, model: &Model, data: &Data, pool: &Pool) -> Option<String> {
+/// The accuracy, or the main metric, that is lost when each column is shuffled, the most first.
+/// Empty for images and very wide tables.
+pub(crate) fn importance(
+    env: &Env,
+    model: &Model,
+    data: &Data,
+    pool: &Pool,
+) -> Vec<ColumnImportance> {
     let inputs = data.table();
 
     let columns: Vec<&str> = Column::by_source(inputs).map(Column::source).collect();
-    if !(2..=MAX_COLUMNS).contains(&columns.len()) {
-        return None;
+    if !(2..=MAX_COLUMNS).contains(&columns.len()) || data.test_split().count() == 0 {
+        return Vec::new();
     }
 
     let rows = data.test_split().first(MAX_ROWS);
@@ -47,8 +54,10 @@ pub(crate) fn importance(env: &Env, model: &Model, data: &Data, pool: &Pool) -> 
     let shuffled = epoch_order(0, 0, count as u32);
     let values = if model.spec.target().is_class() {
         Array2::zeros((count, 0))
+    } else if let Ok(values) = values_in(&model.spec, data, count) {
+        values
     } else {
-        values_in(&model.spec, data, count).ok()?
+        return Vec::new();
     };
     let accuracy = |without: Option<&str>| {
         let cells = (0..count).flat_map(|row| (0..inputs.len()).map(move |input| (row, input)));
@@ -60,7 +69,7 @@ pub(crate) fn importance(env: &Env, model: &Model, data: &Data, pool: &Pool) -> 
         let samples = Images::new(inputs.len(), bytes.collect());
         let outputs = model.probabilities_in(env, &samples, pool);
         if let Some(found) = model.spec.target().metrics(&outputs, &values) {
-            return found.metrics.values().next().map_or(0.0, |main| 100.0 * main);
+            return found.metrics.values().next().map_or(0.0, |main| *main);
         }
         let predicted = Answers::classes(&outputs);
         let right =
@@ -68,19 +77,30 @@ pub(crate) fn importance(env: &Env, model: &Model, data: &Data, pool: &Pool) -> 
                 let class = &data.names()[usize::from(label)];
                 names.position(class) == Some(usize::from(predicted))
             });
-        100.0 * right.count() as f64 / count as f64
+        right.count() as f64 / count as f64
     };
 
     let all = accuracy(None);
-    let mut lost: Vec<_> =
-        columns.into_iter().map(|name| (name, all - accuracy(Some(name)))).collect();
-    lost.sort_by(|(_, a), (_, b)| b.total_cmp(a));
-    let named: Vec<_> = lost
+    let mut found: Vec<_> = columns
+        .into_iter()
+        .map(|name| ColumnImportance { column: name.to_owned(), lost: all - accuracy(Some(name)) })
+        .collect();
+    found.sort_by(|one, other| other.lost.total_cmp(&one.lost));
+    found
+}
+
+/// The most important columns on one line; `None` if there are none.
+pub(crate) fn importance_in_words(task: Task, columns: &[ColumnImportance]) -> Option<String> {
+    if columns.is_empty() {
+        return None;
+    }
+
+    let named: Vec<_> = columns
         .iter()
         .take(MAX_LISTED)
-        .map(|(name, lost)| format!("{} {lost:.1}", shown(name)))
+        .map(|ColumnImportance { column, lost }| format!("{} {:.1}", shown(column), 100.0 * lost))
         .collect();
-    let figure = match model.spec.task() {
+    let figure = match task {
         Task::Multilabel => "micro-F1",
         Task::Regression => "R² (in hundredths)",
         Task::Classification | _ => "accuracy",

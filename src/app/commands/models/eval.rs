@@ -22,6 +22,7 @@ use crate::{
     events::{
         Event, Stage,
         progress::{JobProgress, Progress},
+        report_parts::ColumnImportance,
         reports::Report,
     },
     ff::{Label, Objective},
@@ -101,13 +102,15 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     print_remarks(&model.spec, &data);
 
     let unknown = unknown_classes(&data, &labels);
+    let importance = columns::importance(env, &model, &data, &pool);
+    let in_words = columns::importance_in_words(model.spec.task(), &importance);
     if layout::is_wanted(args.json, args.verbose) {
         print_table(&model.spec, &judged, unknown);
     } else {
-        report(&model, &data, &judged, unknown, args.json);
+        report(&model, &data, &judged, unknown, importance, args.json);
     }
     if !args.json
-        && let Some(text) = columns::importance(env, &model, &data, &pool)
+        && let Some(text) = in_words
     {
         line(&text);
     }
@@ -177,6 +180,7 @@ fn report(
     data: &Data,
     judged: &Results,
     unknown_classes: BTreeMap<String, usize>,
+    importance: Vec<ColumnImportance>,
     is_json: bool,
 ) {
     let network = &model.spec.network;
@@ -207,6 +211,7 @@ fn report(
             recall: by_class(Results::recall),
             f1: by_class(Results::f1),
             unknown_classes,
+            importance,
         };
         line(&report.to_json());
     } else {

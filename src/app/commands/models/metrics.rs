@@ -61,6 +61,7 @@ pub(super) fn report(
 ) -> Result<(), CommandError> {
     let form = AnswerForm::new(&model.spec, None);
     let unknown = unknown_labels(&model.spec, data);
+    let importance = columns::importance(Env::process(), model, data, pool);
     if args.json {
         let Metrics { samples, metrics, baseline, by_label, .. } = measured.metrics.clone();
         let report = Report::EvalMetrics {
@@ -72,6 +73,7 @@ pub(super) fn report(
             classes: form.names().to_vec(),
             by_label,
             unknown_labels: unknown,
+            importance,
         };
         line(&report.to_json());
     } else {
@@ -83,7 +85,7 @@ pub(super) fn report(
                 listed_names(&unknown)
             ));
         }
-        if let Some(text) = columns::importance(Env::process(), model, data, pool) {
+        if let Some(text) = columns::importance_in_words(model.spec.task(), &importance) {
             line(&text);
         }
     }
