@@ -67,6 +67,8 @@ pub struct Table {
     pub found: String,
     /// The cells of its first rows.
     pub rows: Vec<Vec<String>>,
+    /// The columns that the user has left out.
+    pub(crate) ignored: Vec<String>,
 }
 
 const SHOWN_ROWS: usize = 5;
@@ -374,13 +376,17 @@ impl Project {
         let replaced = path.exists();
         // Earlier steps bring photos back, which cannot be beside a table.
         if replaced || !self.steps().is_empty() {
-            let act =
-                Act::SetTable { replaced, label: settings.label.clone(), task: settings.task };
+            let act = Act::SetTable {
+                replaced,
+                label: settings.label.clone(),
+                task: settings.task,
+                ignored: settings.ignored.clone(),
+            };
             record(Env::process(), self.path(), &act, |step| {
                 if replaced { copy(&path, &step.join(CONTENT)) } else { Ok(()) }
             })?;
         }
-        self.save_settings(&Settings { label: None, task: None, ..settings })?;
+        self.save_settings(&Settings { label: None, task: None, ignored: Vec::new(), ..settings })?;
         copy(file, &path).map_err(failed(&path))
     }
 
@@ -390,8 +396,9 @@ impl Project {
         table: Option<PathBuf>,
         label: Option<String>,
         task: Option<Task>,
+        ignored: Vec<String>,
     ) -> Result<(), ProjectError> {
-        self.save_settings(&Settings { label, task, ..self.settings()? })?;
+        self.save_settings(&Settings { label, task, ignored, ..self.settings()? })?;
         let path = self.table_path();
         match table {
             Some(table) => atomic_file::rename(table, &path).map_err(failed(&path)),
@@ -406,6 +413,7 @@ impl Project {
             is_detailed: true,
             text: TextColumns::Detected,
             task: self.task(),
+            ignored: self.ignored_for_flag(),
             ..Hints::default()
         };
         self.source().read_with(&Reading::default(), &hints, &mut |_, _| {})
@@ -421,6 +429,7 @@ impl Project {
         let path = self.table_path();
         let columns = column_names(&path).unwrap_or_default();
         let rows = first_rows(&path, SHOWN_ROWS).unwrap_or_default();
+        let ignored = self.ignored();
         Some(match self.read_table() {
             Ok(data) => {
                 let label = data.conventions().label().map(str::to_owned);
@@ -430,11 +439,12 @@ impl Project {
                     task: Some(data.task()),
                     found: data.found().unwrap_or_default(),
                     rows,
+                    ignored,
                 }
             }
             Err(error) => {
                 let label = self.settings().ok().and_then(|settings| settings.label);
-                Table { columns, label, task: self.task(), found: error.to_string(), rows }
+                Table { columns, label, task: self.task(), found: error.to_string(), rows, ignored }
             }
         })
     }
@@ -446,7 +456,8 @@ impl Project {
     pub fn set_label(&self, column: &str) -> Result<(), ProjectError> {
         known("column", column, &column_names(&self.table_path())?)?;
         self.before_change();
-        let settings = self.settings()?;
+        let mut settings = self.settings()?;
+        settings.ignored.retain(|name| name != column);
         let task = if settings.label.as_deref() == Some(column) { settings.task } else { None };
         self.save_settings(&Settings { label: Some(column.to_owned()), task, ..settings })
     }
@@ -466,6 +477,36 @@ impl Project {
         // The choice is about the column that is shown, and another task might find another one.
         let label = settings.label.clone().or(table.label.filter(|it| table.columns.contains(it)));
         self.save_settings(&Settings { label, task: Some(task), ..settings })
+    }
+
+    /// The columns that the user has left out.
+    pub(super) fn ignored(&self) -> Vec<String> {
+        if self.has_table() { self.settings().unwrap_or_default().ignored } else { Vec::new() }
+    }
+
+    /// The columns that are left out, as `--ignore` takes them. A comma would split a name there, and a leading dash would
+    /// begin a flag; a column is also found without its punctuation.
+    pub(super) fn ignored_for_flag(&self) -> Vec<String> {
+        self.ignored().iter().map(|name| name.trim_start_matches('-').replace(',', " ")).collect()
+    }
+
+    /// Leaves a column out of the training, or takes it in again.
+    pub(crate) fn set_ignored(&self, column: &str, is_ignored: bool) -> Result<(), ProjectError> {
+        let Some(Table { columns, label, .. }) = self.table() else {
+            return refused("only a table has columns; add one first");
+        };
+        known("column", column, &columns)?;
+        if is_ignored && label.as_deref() == Some(column) {
+            return refused("that is the column to learn; choose another one to learn first");
+        }
+
+        self.before_change();
+        let settings = self.settings()?;
+        let mut ignored = columns;
+        ignored.retain(
+            |name| if name == column { is_ignored } else { settings.ignored.contains(name) },
+        );
+        self.save_settings(&Settings { ignored, ..settings })
     }
 
     /// Writes `train/CLASS/` and perhaps `test/CLASS/`, or the table. Photos that stayed on other machines are left out.

@@ -78,6 +78,9 @@ pub(super) struct Settings {
     /// What the label column holds, if the user chose it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) task: Option<Task>,
+    /// The columns of a table that the user has left out, in the table's order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) ignored: Vec<String>,
     /// The secret that locks its runs.
     pub(super) secret: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -357,6 +360,7 @@ impl Project {
         }
         self.apply_inputs(&mut given);
         given.settings.task = self.task();
+        given.settings.ignore = Some(self.ignored_for_flag()).filter(|names| !names.is_empty());
 
         // Only one member of an ensemble could be continued, which would be a weaker model.
         if given.init.is_some() && self.model().is_ok_and(|model| model.is_ensemble()) {

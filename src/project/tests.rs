@@ -165,6 +165,32 @@ fn a_chosen_task_reaches_training_and_ends_with_its_column() {
 }
 
 #[test]
+fn columns_that_are_left_out_reach_training_until_they_are_learnt() {
+    let (folder, _, project) = empty();
+    assert!(project.set_ignored("size", true).is_err());
+    let row = |index: usize| format!("{},{},{},{}\n", index % 7, index % 3, index % 5, index % 2);
+    let rows: String = (0..200).map(row).collect();
+    let file = folder.path().join("rows.csv");
+    fs::write(&file, format!("size,\"tip, net\",-age,label\n{rows}")).unwrap();
+    project.add(&[file], None).unwrap();
+    assert!(project.set_ignored("colour", true).is_err());
+    assert!(project.set_ignored("label", true).is_err());
+
+    project.set_ignored("-age", true).unwrap();
+    project.set_ignored("tip, net", true).unwrap();
+    assert_eq!(project.table().unwrap().ignored, ["tip, net", "-age"]);
+    let given = project.given(false);
+    assert!(given.to_flags().ends_with(&["--ignore".to_owned(), "tip  net,age".to_owned()]));
+    assert!(given.check().unwrap().data.table().iter().all(|input| input.name == "size"));
+
+    project.set_ignored("tip, net", false).unwrap();
+    project.set_label("-age").unwrap();
+    assert_eq!(project.given(false).settings.ignore, None);
+    // Earlier releases refuse fields that they do not know.
+    assert!(serde_json::json!(project.settings().unwrap()).get("ignored").is_none());
+}
+
+#[test]
 fn a_table_is_described_as_training_reads_it() {
     let (folder, _, project) = empty();
     let row = |index: usize| {

@@ -191,6 +191,8 @@ async function table(browser, page) {
   await ask(page);
   const model = await download(page, 'Safetensors');
   agree(await best(page), model, 'row.csv', 'the page');
+  const { importance } = JSON.parse(ffp2p('eval', model, '--data=sizes.csv', '--json').trim().split('\n').at(-1));
+  await shows(page, 'importance-bars', `length${(100 * importance[0].lost).toFixed(1)}`, 'the page and eval agree on the most important column');
   agree(await exported(browser, await download(page, 'Web page'), ask), model, 'row.csv', 'the exported page');
 }
 
@@ -203,7 +205,7 @@ async function tickets(page) {
   await shows(page, 'estimate', 'Texts need a pretrained network', 'the download is announced');
   await train(page);
   const sentence = '# my parcel, "urgent", has not arrived';
-  await page.getByLabel('message').fill(sentence);
+  await page.locator('#try-row').getByLabel('message').fill(sentence);
   await page.keyboard.press('Enter');
   const answer = await best(page);
   check(answer[0] === 'shipping', 'the box answers a new sentence');

@@ -6,7 +6,8 @@ import test from 'node:test';
 import { isUnnamed, nameOf } from '../../src/app/dashboard/page/home/project_name.js';
 import { Teamwork, stages } from '../../src/app/dashboard/page/home/teamwork.js';
 import { uncertainty } from '../../src/app/dashboard/page/home/uncertainty.js';
-import { leaks, plain, storedWarnings, weaknesses } from '../../src/app/dashboard/page/home/wording.js';
+import { leaks, omitted, plain, storedWarnings, weaknesses } from '../../src/app/dashboard/page/home/wording.js';
+import { plainResult } from '../../src/app/dashboard/page/metrics.js';
 import { apply, fresh } from '../../src/app/dashboard/page/run_state.js';
 import { HOST, READY, replacement } from './tuned_run.mjs';
 
@@ -27,6 +28,18 @@ test('messages lose their flags, paths and system errors', () => {
 
 test('a message that is plain already keeps its names, and needs no details', () => {
   assert.deepEqual(plain('add at least 5 photos to Who? A/B (old)'), { text: 'Add at least 5 photos to Who? A/B (old).', isShortened: false });
+});
+
+test('the details of a summary have only what it lacks', () => {
+  assert.equal(omitted('found 9 rows; left out a (--ignore); name another with --target'), 'name another with --target');
+  assert.equal(omitted('found 9 rows; left out a (--ignore)'), '');
+});
+
+test('the result for a number is its mean error', () => {
+  assert.deepEqual(plainResult({ metrics: { r2: 0.828, mae: 2.204 }, baseline: { mae: 7 } }), {
+    lead: 'off by', figure: '2.20', words: 'on average', more: ' Always answering the mean is off by 7.00. R² is 0.828.', share: 0.828,
+  });
+  assert.deepEqual([0, 999.7, 12345.6].map((mae) => plainResult({ metrics: { mae } }).figure), ['0', '999.7', '12,346']);
 });
 
 test('a leak is a warning, and other notes are not', () => {

@@ -85,6 +85,18 @@ async function naming(page) {
   await hasCards(page, 'wasps 12,honey bees 20,Class 1 0', 'the text and the caret stay, and a new class comes last');
 }
 
+async function keyboard(page) {
+  const after = async (...keys) => {
+    for (const key of keys) await page.keyboard.press(key);
+    return page.evaluate(() => document.activeElement.ariaLabel);
+  };
+  const photos = await page.locator('.class >> nth=1').locator('.photos button').evaluateAll((all) => all.map((it) => it.ariaLabel));
+  await page.getByRole('button', { name: 'Delete the class honey bees' }).focus();
+  check(/photos of honey bees$/.test(await after('Tab')), 'the photos of a class are a Tab stop');
+  check(await after('ArrowRight', 'ArrowRight', 'ArrowDown') === photos[9] && await after('Home') === photos[0], 'arrow keys go through them');
+  check(await after('Tab') === 'Name of the class Class 1', 'and Tab leaves them');
+}
+
 async function undoing(page) {
   await page.getByRole('button', { name: 'Delete bee 0.pgm' }).focus();
   await page.keyboard.press('Enter');
@@ -163,7 +175,15 @@ async function sharing(page) {
   await drop(page, '#title', [write('marks.csv', ['mark,age,label', ...rows].join('\n'))]);
   await shows(page, 'title', 'marks', 'a dropped table names its project');
   await train(page, 'Train');
+  check(await page.evaluate(() => document.getElementById('trainer').contains(document.activeElement)), 'the focus stays in the Train card');
   check(!isFound(), 'Train is private');
+  await page.locator('#ignoring summary').click();
+  for (const [words, isLeftOut] of [['Columns left out: age', true], ['Leave columns out', false]]) {
+    await page.getByRole('checkbox', { name: 'age' }).click();
+    await shows(page, 'ignored-words', words, words);
+    check(/age \(left out\).*--ignore age/s.test(ffp2p(['projects', 'show', 'marks']).stdout) === isLeftOut, 'projects show agrees');
+    check(await page.locator('#changed').isVisible() === isLeftOut, 'and the model is out of date only meanwhile');
+  }
   await shows(page, 'share-words', 'the rows of the table', 'the page says what sharing gives away');
   const share = async () => {
     await click(page, 'Share');
@@ -241,7 +261,7 @@ await main(async () => {
   const back = () => page.getByRole('link', { name: 'All projects' }).click();
   try {
     await page.goto(await start());
-    for (const part of [naming, undoing, tabs, truth, back, sharing, back, deleting]) await part(page);
+    for (const part of [naming, keyboard, undoing, tabs, truth, back, sharing, back, deleting]) await part(page);
     check(wrong.length === 0, `no errors ${wrong.join('; ')}`);
   } catch (error) {
     await page.screenshot({ path: join(out, 'projects-failed.png'), fullPage: true });

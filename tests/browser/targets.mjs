@@ -16,7 +16,7 @@ function flat(at) {
   const town = ['Ash', 'Elm', 'Oak'][at % 3];
   const price = 2000 * area + 20_000 * (at % 3) + ((at * 7919) % 9000);
   const tags = [area > 70 && 'large', town === 'Elm' && 'quiet'].filter(Boolean).join('|');
-  return { area, town, price, tags };
+  return { area, town, price, paid: price, tags };
 }
 
 function writeTable(path, columns) {
@@ -40,6 +40,8 @@ async function dashboard(page, headline, part, file) {
   await other.locator(part).first().waitFor();
   await matches(other, 'figures', headline, 'the dashboard has the main metric');
   await other.locator('#accuracy canvas').waitFor();
+  const layers = (it) => it.locator('#loss .u-label').filter({ hasText: 'layer' }).allTextContents().then(String);
+  check(/^layer 0/.test(await layers(other)) && await layers(page) === await layers(other), 'both pages count layers from 0');
   check(!/accuracy/i.test(await other.locator('body').innerText()), 'it has a curve, and does not speak of accuracy');
   await accessible(other, 'dark');
   await picture(other, file, DESKTOP);
@@ -48,15 +50,21 @@ async function dashboard(page, headline, part, file) {
 }
 
 async function number(page, folder, out) {
-  const table = writeTable(join(folder, 'flats.csv'), ['area', 'town', 'price']);
+  const table = writeTable(join(folder, 'flats.csv'), ['area', 'town', 'paid', 'price']);
   await drop(page, '#title', [table]);
   await matches(page, 'rows', /^price/, 'a table of prices is shown');
   check(await page.getByLabel('It holds').inputValue() === 'regression', 'a price is taken for a number');
+  await page.locator('#ignoring summary').press('Enter');
+  await page.getByRole('checkbox', { name: 'paid' }).press('Space');
+  await matches(page, 'found', /1 column left out: paid/, 'a column that repeats the price is left out');
+  check(await page.locator('#ignored :focus').isChecked(), 'its box keeps the focus');
   await page.locator('#train').click();
-  await matches(page, 'phase', /^Trained: R² 0\.9.*MAE \d/, 'the prices are learned');
+  await matches(page, 'phase', /^Trained: off by [\d,]+ on average.*R² is 0\.9/, 'the prices are learned');
   await page.reload();
   await page.locator('#metrics circle').first().waitFor();
   check(await page.locator('#confusion').isHidden(), 'a reloaded page has the plot, and no confusion matrix');
+  await matches(page, 'importance-bars', /^area[\d.]+town[\d.]+$/, 'the area matters most, and the model has not seen the other column');
+  await matches(page, 'ignored-words', /: paid$/, 'that is still left out');
   await ask(page, '80', 'Elm');
   await matches(page, 'answer', /^1[789]\d,\d{3} 90 % interval: [\d,]+ to [\d,]+$/, 'a typed row gets its price and an interval');
   check(await page.locator('#downloads a').allTextContents().then(String) === 'ONNX,Safetensors,Zip', 'only formats that fit are offered');
@@ -66,7 +74,7 @@ async function number(page, folder, out) {
   await matches(page, 'answered-rows', /\(90 %: /, 'a dropped table gets them too');
   const [file] = await Promise.all([page.waitForEvent('download'), page.locator('#answered-csv').click()]);
   const lines = readFileSync(await file.path(), 'utf8').trim().split('\n');
-  check(lines.length === 1 + ROWS && lines.every((line) => line.split(',').length === 6), 'its download has all rows with their answers');
+  check(lines.length === 1 + ROWS && lines.every((line) => line.split(',').length === 7), 'its download has all rows with their answers');
   await dashboard(page, /test R²0\.9/, '#metrics circle', join(out, 'dashboard-number.png'));
 }
 
@@ -76,7 +84,7 @@ async function labels(page, folder, out) {
   await page.getByLabel('It holds').selectOption('several labels');
   await matches(page, 'found', /2 labels/, 'its column can hold several labels');
   await page.locator('#train').click();
-  await matches(page, 'phase', /^Trained: micro-F1 (9\d|100)/, 'the labels are learned');
+  await matches(page, 'phase', /^Trained: (9\d|100)\.\d % label score.*micro-F1/, 'the labels are learned');
   await ask(page, '110', 'Elm');
   await matches(page, 'answer', /^(large quiet|quiet large)/, 'a row gets both labels');
   check(await page.locator('#bars li').count() === 2, 'each has its probability');

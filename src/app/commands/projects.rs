@@ -155,7 +155,11 @@ fn list(projects: &Projects) {
 fn show(project: &Project) {
     match project.table() {
         Some(table) => {
-            line(&format!("columns: {}\n{}", shown(&table.columns.join(", ")), table.found))
+            let columns = Vec::from_iter(table.columns.iter().map(|name| {
+                let mark = if table.ignored.contains(name) { " (left out)" } else { "" };
+                format!("{name}{mark}")
+            }));
+            line(&format!("columns: {}\n{}", shown(&columns.join(", ")), table.found))
         }
         None => {
             for class in project.classes() {

@@ -23,9 +23,10 @@ use super::{
     refused,
 };
 use crate::{
-    data::{Data, Reading, Task},
+    data::{Column, Data, Reading, Task},
     env::Env,
-    model::Model,
+    events::report_parts::ColumnImportance,
+    model::{Model, report::columns},
     spec::Spec,
     train::prepare,
 };
@@ -74,7 +75,7 @@ impl Trained {
         &self.record.labels
     }
 
-    /// Whether the project has other classes, photos, table, label column or task than the model was trained on.
+    /// Whether the project has other classes, photos, table, columns or task than the model was trained on.
     #[must_use]
     pub fn is_changed(&self) -> bool {
         !self.record.examples.teach_the_same(&Examples::of(&self.project), &self.model.spec)
@@ -198,11 +199,26 @@ impl Project {
         )?)
     }
 
+    /// The importance of its table's columns, as `eval` gives it. Empty after a change, because the test rows may differ.
+    pub(crate) fn importance(&self) -> Result<Vec<ColumnImportance>, ProjectError> {
+        let trained = self.trained()?;
+        if !self.has_table() || trained.is_changed() {
+            return Ok(Vec::new());
+        }
+
+        let env = Env::process();
+        let data = self.read_for(&trained.model.spec)?;
+        Ok(columns::importance(env, &trained.model, &data, &env.pool()))
+    }
+
     /// For a model that another command wrote: the present examples, as far as the model does not rule them out.
     fn presumed_examples(&self, model: &Model) -> Examples {
         let spec = &model.spec;
         let fits = if self.has_table() {
-            self.read_for(spec).is_ok_and(|data| data.has_id(&spec.data))
+            let ignored = self.ignored();
+            let mut inputs = Column::by_source(&spec.form.table).map(Column::source);
+            inputs.all(|input| ignored.iter().all(|name| name != input))
+                && self.read_for(spec).is_ok_and(|data| data.has_id(&spec.data))
         } else {
             // Reading the photos would take too long, so only names are compared.
             let names = spec.form.names(spec.network.classes);
@@ -252,6 +268,9 @@ pub(crate) struct Examples {
     /// What the label column holds, if the user chose it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     task: Option<Task>,
+    /// The columns that the user has left out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    ignored: Vec<String>,
 }
 
 fn hash_of(path: &Path) -> Option<String> {
@@ -269,6 +288,7 @@ impl Examples {
                 table: hash_of(&project.table_path()),
                 label,
                 task: project.task(),
+                ignored: project.ignored(),
             };
         }
 
@@ -311,6 +331,7 @@ impl Examples {
     fn teach_the_same(&self, later: &Self, learnt: &Spec) -> bool {
         self.sizes_by_id().eq(later.sizes_by_id())
             && self.table == later.table
+            && self.ignored == later.ignored
             && (self.label == later.label || later.label.as_deref() == learnt.form.label_column())
             && (self.task == later.task || later.task == Some(learnt.task()))
     }

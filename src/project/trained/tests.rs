@@ -142,6 +142,11 @@ fn another_table_label_column_or_task_shows() {
         project.set_task(task).unwrap();
         assert_eq!(is_changed(&project), is_other, "{task:?}");
     }
+    for is_ignored in [true, false] {
+        project.set_ignored("size", is_ignored).unwrap();
+        assert_eq!(is_changed(&project), is_ignored);
+        assert_eq!(project.importance().unwrap().len(), if is_ignored { 0 } else { 2 });
+    }
     add(61);
     assert!(is_changed(&project));
 }

@@ -82,6 +82,8 @@ pub(super) enum Act {
         label: Option<String>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         task: Option<Task>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        ignored: Vec<String>,
     },
     RemovedProject {
         name: String,
@@ -372,9 +374,9 @@ impl Project {
                     atomic_file::rename(&found.file, &target).map_err(failed(&target))?;
                 }
             }
-            Act::SetTable { replaced, label, task } => {
+            Act::SetTable { replaced, label, task, ignored } => {
                 let table = replaced.then(|| step.folder.join(CONTENT));
-                self.restore_table(table, label.clone(), *task)?;
+                self.restore_table(table, label.clone(), *task, ignored.clone())?;
             }
             Act::RemovedProject { .. } => {}
         }

@@ -62,10 +62,13 @@ fn a_replaced_table_comes_back_with_its_label() {
     project.add(&file, None).unwrap();
     project.set_label("a").unwrap();
     project.set_task(Task::Regression).unwrap();
+    project.set_ignored("b", true).unwrap();
     fs::write(&file[0], "c,d\n2,y\n").unwrap();
     project.add(&file, None).unwrap();
     assert_eq!(project.task(), None);
+    assert!(project.ignored().is_empty());
     project.undo().unwrap();
+    assert_eq!(project.ignored(), ["b"]);
     assert_eq!(project.task(), Some(Task::Regression));
     assert_eq!(fs::read_to_string(project.table_path()).unwrap(), "a,b\n1,x\n");
     assert_eq!(project.settings().unwrap().label.as_deref(), Some("a"));

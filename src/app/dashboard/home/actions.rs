@@ -53,6 +53,7 @@ enum Action {
     Estimate {},
     Events { from: u64 },
     Review {},
+    Importance {},
     Stop {},
     BeginUpload { files: u64, bytes: u64 },
     CancelUpload { upload: String },
@@ -72,6 +73,7 @@ enum Change {
     RemovePhoto { photo: String },
     SetLabel { column: String },
     SetTask { task: Task },
+    SetIgnored { column: String, ignored: bool },
     SetInputs { inputs: Option<Inputs> },
     SetNetwork { network: NetworkChoice },
     Lock { locked: bool },
@@ -123,6 +125,11 @@ pub(super) fn answer(session: &Arc<Session>, request: Request) -> Result<Value, 
             let project = project()?;
             session.model(&project)?;
             json!(project.review()?)
+        }
+        Action::Importance {} => {
+            let project = project()?;
+            session.model(&project)?;
+            json!(project.importance()?)
         }
         Action::Stop {} => {
             if let Ok(project) = project() {
@@ -226,6 +233,7 @@ fn apply(
         Change::RemovePhoto { photo } => json!(project.remove_photo_of(within, &photo)?),
         Change::SetLabel { column } => json!(project.set_label(&column)?),
         Change::SetTask { task } => json!(project.set_task(task)?),
+        Change::SetIgnored { column, ignored } => json!(project.set_ignored(&column, ignored)?),
         Change::SetInputs { inputs } => {
             session.trainer().release(project, "the project's settings were changed");
             json!(project.set_inputs(inputs)?)

@@ -37,11 +37,11 @@ export function styled(name) {
 /** The font of the page, for text on a canvas. */
 export const FONT = `12px ${getComputedStyle(document.body).fontFamily}`;
 
-/** The colour of a layer: from dark violet at the bottom to light yellow at the top. */
+/** The colour of a layer: from dark grey at the bottom to light grey at the top. The machines have all the hues. */
 export function layer(index, of) {
   const height = of > 1 ? index / (of - 1) : 0;
-  const lightness = darkness.matches ? 58 + height * 28 : 44 + height * 34;
-  return `oklch(${Math.round(lightness)}% 0.15 ${Math.round(305 - height * 220)})`;
+  const lightness = darkness.matches ? 52 + height * 38 : 38 + height * 38;
+  return `oklch(${Math.round(lightness)}% 0.025 265)`;
 }
 
 /** Blends a colour into the background, and picks a readable text colour. */

@@ -154,7 +154,7 @@ function loss(state, theme, isPlain) {
   const lines = places.map((_, shard) =>
     Array.from(losses.subarray(shard * chapters, shard * chapters + end), (value) => (value > 0 ? value : null)));
   if (lines.every((line) => line.every((value) => value === null))) return clear('loss', 'The losses are not known.');
-  const names = places.map((_, shard) => `layer ${isPlain ? shard + 1 : place(state, shard)}`);
+  const names = places.map((_, shard) => `layer ${place(state, shard)}`);
   const latest = lines.map((line) => line.findLast((value) => value !== null) ?? null);
   const worst = latest.indexOf(Math.max(...latest));
   setText(document.getElementById('loss-words'), `Mean of each chapter; now ${latest[worst].toPrecision(2)} at most, in ${names[worst]}`);

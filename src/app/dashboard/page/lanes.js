@@ -41,7 +41,7 @@ function drawMark(context, { text, isLoss }, x, hasLabel) {
   const { clientWidth, clientHeight } = context.canvas;
   const width = context.measureText(text).width + 10;
   const left = x + width > clientWidth ? Math.max(0, x - width) : x;
-  context.fillStyle = styled(isLoss ? 'warn' : 'ink');
+  context.fillStyle = styled(isLoss ? 'warn' : 'accent');
   context.fillRect(x - 1, 0, 2, clientHeight);
   if (!hasLabel) return;
   context.fillRect(left, 0, width, 17);

@@ -51,6 +51,29 @@ export function metricsOf(values) {
  */
 export const metricsInWords = (values, most = 2) => metricsOf(values).slice(0, most).map((it) => `${it.name} ${it.text}`).join(', ');
 
+/** @typedef {{ lead: string, figure: string, words: string, more: string, share: number }} PlainResult `share` is the main metric. */
+
+/**
+ * Three significant digits, or all digits before the point.
+ * @param {number} error
+ */
+const roughly = (error) => (error >= 1e-4 && error < 999.5 ? error.toPrecision(3) : rounded(error));
+
+/**
+ * A result for somebody who does not know the metrics, as in "off by", "2.20", "on average".
+ * @param {Measured & { baseline?: MetricValues }} measured
+ * @returns {PlainResult | null}
+ */
+export function plainResult({ metrics, baseline }) {
+  const [main] = metricsOf(metrics).filter((it) => !it.hasUnit);
+  if (Number.isFinite(metrics.mae)) {
+    const mean = baseline?.mae ? ` Always answering the mean is off by ${roughly(baseline.mae)}.` : '';
+    const r2 = main?.key === 'r2' ? main : null;
+    return { lead: 'off by', figure: roughly(metrics.mae), words: 'on average', more: mean + (r2 ? ` R² is ${r2.text}.` : ''), share: r2?.value ?? 0 };
+  }
+  return main ? { lead: '', figure: main.text, words: 'label score', more: ` Missed and wrong labels both lower this score (${main.name}).`, share: main.value } : null;
+}
+
 /**
  * Those of a run's result, or else of its latest epoch; null for classes.
  * @param {{ evals: Partial<Measured>[], finalMetrics: { test: Measured } | null }} state

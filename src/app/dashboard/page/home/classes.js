@@ -5,11 +5,12 @@ import { record } from './camera.js';
 import { classColour, coloured } from './class_colours.js';
 import { origin } from './contributors.js';
 import { $, button, freeName, hint, keyed, make, refill } from './dom.js';
-import { explained } from './explained.js';
+import { summarised } from './explained.js';
 import { chosen } from './files.js';
 import { fill } from './parts.js';
+import { oneTabStop } from './photo_keys.js';
 import { relabel } from './relabel.js';
-import { drawRows } from './table_rows.js';
+import { drawIgnored, drawRows } from './table_rows.js';
 import { count } from '../format.js';
 
 /** Tiles in a row. The last tile is the button that shows more. */
@@ -48,9 +49,9 @@ function card(project, id) {
   };
   const mark = (it) => {
     const words = `The model sees ${project.missed.get(it)}`;
-    return project.missed.has(it) && !origin(project.shown, it).isRemote && make('button', { type: 'button', className: 'mark', ariaLabel: `${words}: relabel ${it}`, title: words, onclick: () => relabel(project, it, id, thumbnail(project, it)) }, '?');
+    return project.missed.has(it) && !origin(project.shown, it).isRemote && make('button', { type: 'button', tabIndex: -1, className: 'mark', ariaLabel: `${words}: relabel ${it}`, title: words, onclick: () => relabel(project, it, id, thumbnail(project, it)) }, '?');
   };
-  const photo = (it) => keyed(it, make('li', {}, thumbnail(project, it), mark(it), button('×', `Delete ${it}`, () => project.change('remove-photo', { photo: it, within: id }))));
+  const photo = (it) => keyed(it, make('li', {}, thumbnail(project, it), mark(it), Object.assign(button('×', `Delete ${it}`, () => project.change('remove-photo', { photo: it, within: id })), { tabIndex: -1 })));
   const field = make('input', { type: 'text', maxLength: 100, onchange: rename, onfocus: (event) => event.target.select() });
   const files = make('input', { type: 'file', multiple: true, accept: 'image/*,.heic,.heif,.zip', onchange: () => project.add(id, chosen(files)) });
   const [number, empty, list] = [hint(''), make('p', { className: 'hint empty' }, 'Drop photos here'), make('ul', { className: 'photos' })];
@@ -61,7 +62,8 @@ function card(project, id) {
   });
   [camera.className, deletion.className, more.className] = ['icon camera', 'icon bin bare quiet', 'more'];
   deletion.title = 'Delete the class';
-  const tiles = make('div', { className: 'tiles' }, list, more);
+  more.tabIndex = -1;
+  const tiles = oneTabStop(make('div', { className: 'tiles' }, list, more));
   const item = keyed(`${project.id} ${id}`, make('li', { className: 'class card' }, make('div', { className: 'naming' }, field, number),
     make('div', { className: 'sources' }, make('label', { className: 'open icon photo' }, 'Add', files), camera, deletion), empty, tiles));
   item.dataset.class = id;
@@ -78,7 +80,7 @@ function card(project, id) {
     coloured(item, classColour(position));
     field.readOnly = deletion.hidden = Boolean(project.shown.joined);
     more.textContent = `+${photos.length - limit}`;
-    const labels = [[field, 'Name of the class'], [files, 'Add photos to'], [camera, 'Camera for'], [more, `${more.textContent}: show more of`], [deletion, 'Delete the class']];
+    const labels = [[field, 'Name of the class'], [files, 'Add photos to'], [camera, 'Camera for'], [more, `${more.textContent}: show more of`], [deletion, 'Delete the class'], [tiles, 'Arrow keys go through the photos of']];
     for (const [control, words] of labels) control.ariaLabel = `${words} ${name}`;
     number.textContent = count(photos.length, 'photo');
     [empty.hidden, tiles.hidden] = [photos.length > 0, photos.length === 0];
@@ -117,6 +119,7 @@ export function drawClasses(project) {
   $('label').onchange = () => project.change('set-label', { column: $('label').value });
   $('task').value = table.task;
   $('task').onchange = () => project.change('set-task', { task: $('task').value });
-  fill('found', explained(table.found));
+  fill('found', summarised(table.found));
+  drawIgnored(project, table);
   drawRows(table, project.shown.model?.classes ?? []);
 }

@@ -8,8 +8,10 @@ import { element, say } from './parts.js';
  * @param {string} words
  * @param {{ colour: string, size: number }[]} parts
  * @param {number} whole The size of the full ring.
+ * @param {string} [lead] The words before the figure.
  */
-export function drawDial(figure, words, parts, whole) {
+export function drawDial(figure, words, parts, whole, lead = '') {
+  say('dial-lead', lead);
   say('dial-figure', figure);
   say('dial-words', words);
   element('dial').style.setProperty('--ring', `conic-gradient(${stripes(parts, whole)})`);

@@ -1,6 +1,6 @@
 // Shows a message of the program as plain sentences, with the original on request.
 
-import { plain } from './wording.js';
+import { omitted, plain } from './wording.js';
 
 /**
  * @template {keyof HTMLElementTagNameMap} K
@@ -24,6 +24,17 @@ export function explained(message) {
   if (!message) return [];
   const { text, isShortened } = plain(message);
   return isShortened ? [text, details(message)] : [text];
+}
+
+/**
+ * For a long summary, whose original would mostly repeat it: the details have only the clauses that it lacks.
+ * @param {string} message
+ * @returns {(Node | string)[]}
+ */
+export function summarised(message) {
+  if (!message) return [];
+  const rest = omitted(message);
+  return rest ? [plain(message).text, details(rest)] : [plain(message).text];
 }
 
 /** @typedef {[address: string, place: string]} MissingFile */

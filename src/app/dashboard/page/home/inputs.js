@@ -21,7 +21,7 @@ export function drawInputs(project, layers) {
   const usesPixels = project.isTraining ? layers.includes('x') && !/\d[rdg]\b/.test(layers) : !model?.features && !model?.tuned;
   const hasRemotePhotos = classes.some((it) => it.photos.some((photo) => photo.endsWith('.features')));
   element('inputs').hidden = Boolean(table) || hasRemotePhotos || (project.isTraining ? !usesPixels : !model);
-  say('inputs-words', usesPixels ? 'Learns from the pixels, which suits drawings.' : 'Uses a pretrained network.');
+  say('inputs-words', usesPixels ? 'Learns from the pixels, which suits drawings. Photos do better with a pretrained network.' : 'Uses a network that was pretrained on photos. Drawings may do better without it.');
   say('switch-inputs', usesPixels ? 'Train as photos' : 'Train as drawings');
   element('switch-inputs').hidden = project.isTraining;
   element('switch-inputs').onclick = async () => {

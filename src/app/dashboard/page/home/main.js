@@ -7,6 +7,7 @@ import { drawContributors } from './contributors.js';
 import { startCopying } from './copying.js';
 import { $, trouble } from './dom.js';
 import { dropped, guarded, interrupted } from './files.js';
+import { drawImportance } from './importance.js';
 import { drawInvitation, drawJoined } from './invitation.js';
 import { create, drawOverview, link, overviewPulse } from './overview.js';
 import { Project } from './project.js';
@@ -42,6 +43,7 @@ function draw(shown) {
   for (const part of [drawInvitation, drawContributors]) part(shown.shown, change);
   drawJoined(shown.shown, () => ask('', 'leave').then(() => shown.refresh()));
   drawScores(shown, score(shown) !== null);
+  drawImportance(shown);
   drawUndo(() => shown.shown.undo, change, shown.isTraining);
   drawBench();
 }

@@ -21,7 +21,7 @@ import { percent } from '../format.js';
  * @property {boolean} isRunning
  * @property {number | null} done The part that is done, once that is known.
  * @property {number[][] | null} counts The matrix behind the page's accuracy.
- * @property {import('../metrics.js').Metric} [metric] What stands for the accuracy of labels or a number.
+ * @property {import('../metrics.js').PlainResult} [metric] What stands for the accuracy of labels or a number.
  * @property {import('./wording.js').Warnings} warnings
  * @property {import('./explained.js').MissingFile[]} missing
  */
@@ -44,7 +44,7 @@ function drawRing({ classes, model, table }, { isRunning, done, counts, metric }
     const [right, all] = [sum(parts.map((it) => it.size)), sum(counts.flat())];
     return drawDial(percent(right / all, right < all ? 1 : 0), 'right', parts, all);
   }
-  if (metric) return drawDial(metric.text, metric.name, [{ colour: 'var(--accent)', size: metric.value }], 1);
+  if (metric) return drawDial(metric.figure, metric.words, [{ colour: 'var(--accent)', size: metric.share }], 1, metric.lead);
   if (table) return drawDial(String(table.columns.length), 'columns', [], 1);
   const parts = classes.map(({ photos }, at) => ({ colour: classColour(at), size: photos.length }));
   const all = sum(parts.map((it) => it.size));

@@ -53,7 +53,7 @@ function drawStages(state, members, noun) {
     const parts = trainers.filter((_, place) => place % every === 0).map((it) => ({ colour: colour(it), size: 1 }));
     const busy = members.filter((it) => it.stage === at);
     const names = (busy.length > 0 ? busy : members.filter((it) => holders.includes(it.number) && it.presence === 'here')).map((it) => it.name);
-    setText(title, `${noun} ${at + 1}`);
+    setText(title, `${noun} ${at}`);
     setText(holder, names.length > 1 ? count(names.length, 'machine') : names[0] ?? '');
     tank.style.background = `linear-gradient(to top, ${stripes(parts, parts.length)})`;
     coloured(item, busy.length > 0 ? colour(busy[0].number) : 'var(--line)').classList.toggle('busy', busy.length > 0);
@@ -65,7 +65,7 @@ function drawStages(state, members, noun) {
  * @param {string} noun
  */
 function task({ presence, heir, stage }, noun) {
-  if (presence === 'here') return stage < 0 ? 'waits' : `${noun.toLowerCase()} ${stage + 1}`;
+  if (presence === 'here') return stage < 0 ? 'waits' : `${noun.toLowerCase()} ${stage}`;
   return heir ? `replaced by ${heir}` : { silent: 'no answer', earlier: '' }[presence] ?? presence;
 }
 

@@ -20,7 +20,7 @@ import { curves } from '../curves.js';
 import { finalMetrics } from '../final_metrics.js';
 import { count, duration, percent } from '../format.js';
 import { setText } from '../header.js';
-import { latestMetrics, metricsInWords, metricsOf } from '../metrics.js';
+import { latestMetrics, plainResult } from '../metrics.js';
 import { apply, fraction, fresh } from '../run_state.js';
 
 const POLL_INTERVAL = 400; // milliseconds
@@ -104,10 +104,9 @@ function sentence(project, state) {
     return { headline: `${model.tuned ? 'Tuned' : 'Trained'}: ${percent(photos.right / photos.all, 1)} right`, detail: `${photos.right} of ${of}`, end: uncertainty(photos.right / photos.all, photos.all) + both + before + stays };
   }
   const measured = model && log.model === model.hash && latestMetrics(state);
-  if (measured) {
-    const [metric] = metricsOf(measured.metrics).filter((it) => !it.hasUnit);
-    const [, second] = metricsOf(measured.metrics);
-    return { headline: `Trained: ${metricsInWords(measured.metrics, 1)}`, detail: `on ${count(measured.samples, 'test row')} that it was not trained on`, end: second ? `, with ${second.name} ${second.text}` : '', metric };
+  const metric = measured && plainResult(measured);
+  if (metric) {
+    return { headline: `Trained: ${[metric.lead, metric.figure, metric.words].join(' ').trim()}`, detail: `on ${count(measured.samples, 'test row')} that it was not trained on`, end: `.${metric.more}`, metric };
   }
   if (model?.inputs.length > 0 && last && log.model === model.hash) {
     return { headline: `Trained: ${percent(last.softmax_accuracy, 1)} right`, detail: `of ${count(last.samples, 'test row')} that it was not trained on`, end: uncertainty(last.softmax_accuracy, last.samples) };
@@ -193,7 +192,7 @@ async function drawEstimate(project) {
   if (problem) own.state = null;
   drawButtons(project);
   const first = download ? ` ${project.shown.table ? 'Texts' : 'Photos'} need a pretrained network, which is downloaded once from huggingface.co: ${download}.` : '';
-  const tuning = answer.tuning_from ? ` From ${answer.tuning_from} photos on, tuning is offered too.` : '';
+  const tuning = answer.tuning_from ? ` With ${answer.tuning_from} photos you can also tune: a slower training that adapts the pretrained network to them.` : '';
   $('estimate').textContent = problem ? plain(problem).text : `Takes about ${duration(seconds)}.${first}${tuning}`;
   $('others-words').textContent = seconds >= WORTH_SHARING
     ? 'Type this line on other machines of this network. While it trains, they can take over a part.'
@@ -202,6 +201,7 @@ async function drawEstimate(project) {
 
 export function drawTraining(project) {
   const { model, table, log: id, process, tunes } = project.shown;
+  const focused = document.activeElement;
   const hasFailed = process?.phase === 'failed' && !tunes;
   const train = (afresh) => () => project.change('train', () => (project.isTraining ? null : { afresh }));
   if (log.project !== project) $('estimate').textContent = '';
@@ -223,5 +223,7 @@ export function drawTraining(project) {
   drawButtons(project);
   drawNetwork(project);
   drawRun(project);
+  // The card takes the focus of a button that has gone. On Stop, a repeated key would end the training.
+  if ($('training').contains(focused) && focused.closest('[hidden], :disabled')) $('trainer').focus({ preventScroll: true });
   if (!project.isTraining && !project.shown.joined) drawEstimate(project);
 }

@@ -1,6 +1,6 @@
 // Turns the program's messages, which are written for a terminal, into sentences without flags, paths and system errors.
 //
-// Rule: no DOM, and nothing is lost, because the caller offers the original whenever `isShortened` is set.
+// Rule: no DOM, and no clause is lost, because the caller offers the original, or else what is `omitted`.
 // It goes by form, never by words: a clause or an aside with a flag or a command is for the terminal.
 
 /**
@@ -40,6 +40,12 @@ export function plain(message) {
   const text = kept.filter(Boolean).map(finished).join(' ') || 'That did not work.';
   return { text, isShortened: kept.some((it, at) => it !== clauses[at]) };
 }
+
+/**
+ * The clauses of which `plain` keeps nothing.
+ * @param {string} message
+ */
+export const omitted = (message) => message.split('; ').filter((clause) => !withoutFlags(clause)).join('; ');
 
 /** @typedef {{ data: string[], split: string[] }} Warnings As in the event of that name. */
 

@@ -1,0 +1,45 @@
+// How much a table's model relies on each column, as `eval` computes it.
+
+import { ask } from './api.js';
+import { make } from './dom.js';
+import { element, say } from './parts.js';
+import { hasClasses, hasNumber } from './tasks.js';
+import { plain } from './wording.js';
+
+/** @typedef {{ hash: string, changed: boolean, task: string }} Model */
+
+/**
+ * The columns of one model, the most important first.
+ * @type {{ key?: string, wasChanged?: boolean, columns?: { column: string, lost: number }[], problem?: string }}
+ */
+let found = {};
+
+/** @param {Model | null} model */
+function draw(model) {
+  const { columns = [], problem } = found;
+  element('importance').hidden = columns.length === 0 && !problem;
+  const score = hasClasses(model) ? 'points of accuracy' : hasNumber(model) ? 'hundredths of R²' : 'points of the label score';
+  const changed = model?.changed ? 'Changed since training: these numbers are those of the training. ' : '';
+  say('importance-words', problem ?? `${changed}The longer the bar, the more the model relies on the column: it loses so many ${score} when that column is shuffled among the test rows.`);
+  const most = Math.max(0.01, columns[0]?.lost ?? 0);
+  element('importance-bars').replaceChildren(...columns.map(({ column, lost }) => make('li', {}, make('span', {}, column),
+    make('progress', { value: Math.max(0, lost) / most, ariaHidden: 'true' }), (100 * lost).toFixed(1).replace('-0.0', '0.0'))));
+}
+
+/** @param {{ name: string, id: string, isTraining: boolean, shown: { table: object | null, model: Model | null } }} project */
+export async function drawImportance(project) {
+  const { table, model } = project.shown;
+  const key = table && model && !project.isTraining ? `${project.id} ${model.hash}` : undefined;
+  // A changed project has no figures, until the change is taken back.
+  if (found.key === key && !(found.wasChanged && !model?.changed)) return draw(model);
+  /** @type {typeof found} */
+  const own = (found = { key, wasChanged: model?.changed });
+  draw(model);
+  if (!key) return;
+  try {
+    own.columns = await ask(project, 'importance');
+  } catch (error) {
+    own.problem = plain(/** @type {Error} */ (error).message).text;
+  }
+  if (found === own) draw(project.shown.model);
+}
