@@ -38,8 +38,8 @@ await main(async () => {
       await until(page, 'the page tells that a machine fell silent',
         () => [...document.querySelectorAll('#told li')].some((item) => item.textContent.includes('fell silent')));
     }
-    const chromas = await page.locator('#layers li').evaluateAll((all) => all.map((it) => Number(it.style.getPropertyValue('--own').split(' ')[1])));
-    check(chromas.length === 3 && chromas.every((chroma) => chroma < 0.03), 'layers are grey, so a colour always means a machine');
+    const hues = await page.locator('#layers li').evaluateAll((all) => all.map((it) => parseFloat(it.style.getPropertyValue('--own').split(' ')[2])));
+    check(hues.length === 3 && hues.every((hue) => hue === 298), 'layers are violet, so any other colour means a machine');
     await picture(page, join(out, 'desktop-light.png'), DESKTOP);
     await accessible(page, 'light');
     await accessible(page, 'dark');

@@ -3,8 +3,8 @@
 // Rule: a machine keeps its colour for the whole run. The first eight can be told apart by colour-blind
 // people (after Okabe and Ito); later ones are lighter and darker shades, and every one has its name.
 
-const LIGHT = ['#0072b2', '#e69f00', '#009e73', '#cc79a7', '#56b4e9', '#d55e00', '#6a4fa3', '#8b8f2a'];
-const DARK = ['#3b97d8', '#f0ae2b', '#1fb58a', '#dd92bb', '#8dd0f7', '#ec7a2c', '#a08ae0', '#b5ba4a'];
+const LIGHT = ['#0072b2', '#e69f00', '#009e73', '#cc79a7', '#56b4e9', '#d55e00', '#8c564b', '#8b8f2a'];
+const DARK = ['#3b97d8', '#f0ae2b', '#1fb58a', '#dd92bb', '#8dd0f7', '#ec7a2c', '#c49c94', '#b5ba4a'];
 const SHADES = [0, 0.4, -0.35, 0.2, -0.2, 0.55, -0.5, 0.65];
 
 export const darkness = matchMedia('(prefers-color-scheme: dark)');
@@ -37,11 +37,11 @@ export function styled(name) {
 /** The font of the page, for text on a canvas. */
 export const FONT = `12px ${getComputedStyle(document.body).fontFamily}`;
 
-/** The colour of a layer: from dark grey at the bottom to light grey at the top. The machines have all the hues. */
+/** The colour of a layer: from dark violet at the bottom to light violet at the top. No machine is violet. */
 export function layer(index, of) {
   const height = of > 1 ? index / (of - 1) : 0;
-  const lightness = darkness.matches ? 52 + height * 38 : 38 + height * 38;
-  return `oklch(${Math.round(lightness)}% 0.025 265)`;
+  const lightness = darkness.matches ? 52 + height * 36 : 34 + height * 44;
+  return `oklch(${Math.round(lightness)}% 0.13 298)`;
 }
 
 /** Blends a colour into the background, and picks a readable text colour. */
