@@ -24,6 +24,7 @@ mod commands {
     mod models;
     mod orientation;
     mod pins;
+    mod pipes;
     mod real_sizes;
     mod screens;
     mod stores;

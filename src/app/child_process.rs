@@ -13,6 +13,8 @@ use std::{
     time::Duration,
 };
 
+use super::view::MESSAGES_VARIABLE;
+
 /// A child that is killed when this is dropped. Once it has exited, requests to it do nothing.
 #[derive(Debug)]
 pub(super) struct ChildProcess {
@@ -127,6 +129,7 @@ pub(crate) fn program_path() -> io::Result<PathBuf> {
 /// A command that starts the program with these arguments, the way this process was started.
 pub(crate) fn command(args: &[&str]) -> io::Result<Command> {
     let mut command = Command::new(env::current_exe()?);
-    command.args(loader_arguments()).args(args);
+    // This process reads the child's errors as text.
+    command.args(loader_arguments()).args(args).env_remove(MESSAGES_VARIABLE);
     Ok(command)
 }

@@ -22,6 +22,23 @@ use crate::{
 #[derive(Debug, Serialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 pub(crate) enum Report {
+    /// Of any command, with `FFP2P_MESSAGES=json`: why it has failed.
+    Error {
+        /// `usage` for flags and settings, `data`, `network`, `diverged`, `interrupted` or `other`.
+        kind: &'static str,
+        /// What is wrong, and what to do.
+        message: String,
+    },
+    /// Of any command, with `FFP2P_MESSAGES=json`: what a terminal shows as a warning.
+    Warning {
+        /// In English.
+        message: String,
+    },
+    /// Of any command, with `FFP2P_MESSAGES=json`: what a terminal shows as a note.
+    Remark {
+        /// In English.
+        message: String,
+    },
     /// Of `train`, `join` and `up` with `--dry-run`, which print no other event.
     DryRun(DryRun),
     /// Of `sweep --dry-run`.
@@ -273,6 +290,11 @@ pub(crate) enum Report {
         layers: String,
         /// Their number.
         weights: u64,
+        /// As `--epochs`.
+        epochs: u64,
+        /// Only for several labels: the probability from which a label is part of the answer.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        threshold: Option<f64>,
         /// The settings that differ from their defaults.
         settings: BTreeMap<String, String>,
         /// Only for tables: the label column, or null.

@@ -36,6 +36,8 @@ impl Package {
                     if stem != "tests" && !path.join("Cargo.toml").exists() {
                         open.push((path, module));
                     }
+                } else if path.extension().is_none_or(|ending| ending != "rs") {
+                    continue;
                 } else if stem == "mod" || stem == "lib" {
                     code.insert(above.clone(), without_tests(&path));
                 } else if stem != "main" && stem != "tests" && !stem.ends_with("_tests") {

@@ -1,6 +1,7 @@
 //! The order of the commands in the help, and which flags `-h` shows. `--help`, the manual pages and the completions have them all.
 
 use clap::Command;
+use console::Term;
 
 /// The flags that most people need, for each command that has many.
 const COMMON: [(&str, &str); 13] = [
@@ -8,8 +9,8 @@ const COMMON: [(&str, &str); 13] = [
     ("open", "dashboard no-browser peer"),
     ("join", "data target dry-run tune time share-photos run wait out dashboard peer secret"),
     ("up", "nodes data target dry-run tune time epochs name out dashboard threads secret"),
-    ("train", "data target text ignore dry-run tune time features init epochs out dashboard"),
-    ("sweep", "vary data target dry-run name share-photos out dashboard peer secret"),
+    ("train", "data target task text ignore dry-run tune time features epochs out dashboard"),
+    ("sweep", "vary data target dry-run alone name share-photos out dashboard peer secret"),
     ("predict", "text out sort min-confidence why top json fast share-photos share-texts secret"),
     ("export", "out format run wait now peer secret"),
     ("status", "json run peer secret"),
@@ -28,15 +29,26 @@ const GROUPS: [(&str, &str); 5] = [
     ("Other commands", "example bench sim completions man"),
 ];
 
+/// The columns before a command's description, and those to which clap wraps without a terminal.
+const NAME_COLUMNS: usize = 15;
+const PIPE_COLUMNS: usize = 100;
+
 /// The template of the program's own help. clap would list all of `program`'s commands in one block.
 pub(super) fn overview(program: &Command) -> String {
     let mut template = "{about}\n\n{usage-heading} {usage}\n\n".to_owned();
     let header = program.get_styles().get_header();
     let literal = program.get_styles().get_literal();
+    // clap wraps only the parts that it fills in.
+    let indent = format!("\n{:NAME_COLUMNS$}", "");
+    let size = Term::stdout().size_checked().or_else(|| Term::stderr().size_checked());
+    let named = std::env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok());
+    let columns = size.map(|(_, columns)| columns.into()).or(named).unwrap_or(PIPE_COLUMNS);
+    let room = columns.saturating_sub(NAME_COLUMNS);
     for (heading, names) in GROUPS {
         template += &format!("{header}{heading}:{header:#}\n");
         for command in names.split(' ').filter_map(|name| program.find_subcommand(name)) {
             let about = command.get_about().cloned().unwrap_or_default();
+            let about = textwrap::fill(&about.to_string(), room).replace('\n', &indent);
             template += &format!("  {literal}{:12}{literal:#} {about}\n", command.get_name());
         }
         template.push('\n');

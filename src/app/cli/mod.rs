@@ -37,7 +37,7 @@ const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed, 2 wrong usage or input, 
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 pub enum Command {
-    /// Open this machine's page in a browser: collect photos, train and try a model. Also plain `ffp2p`
+    /// Open this machine's page in a browser, to train and try a model. Also plain `ffp2p`
     #[command(after_help = "Examples:\n  ffp2p open\n  ffp2p open --dashboard 0.0.0.0:4478")]
     Open(OpenArgs),
     /// Start a run, or help with the runs on this network, one after another
@@ -48,7 +48,7 @@ pub enum Command {
     Up(UpArgs),
     /// Train on this machine alone, without a network
     #[command(
-        after_help = "Example:\n  ffp2p train --data flowers.csv --target species --out flowers.safetensors"
+        after_help = "Example:\n  ffp2p train flowers.csv --target species --out flowers.safetensors"
     )]
     Train(TrainArgs),
     /// Write the trained model to a file, from a peer or from a kept run
@@ -125,7 +125,7 @@ pub enum Command {
     /// End a run that this machine started, on all machines; its checkpoints are kept
     #[command(after_help = "Example:\n  ffp2p stop --run pets")]
     Stop(StopArgs),
-    /// Write generated pictures of cells, to try the commands for photos without any of your own
+    /// Write generated pictures of cells, to try the commands for photos
     #[command(after_help = "Example:\n  ffp2p example cells")]
     Example(ExampleArgs),
     /// Train every combination of some settings, on the machines that join, and compare the runs
@@ -207,6 +207,12 @@ pub struct UpArgs {
 /// `ffp2p train`
 #[derive(Args, Clone, Debug)]
 pub struct TrainArgs {
+    /// The data set, as in --data
+    #[arg(value_name = "SET", conflicts_with = "data")]
+    pub(crate) set: Option<String>,
+    /// Take the end of standard input as Ctrl-C: for programs that start this one
+    #[arg(long, hide = true)]
+    pub(crate) stop_on_eof: bool,
     #[command(flatten)]
     pub(crate) spec: SpecFlags,
     #[command(flatten)]

@@ -21,15 +21,15 @@ pub struct PredictArgs {
     /// The exported model
     #[arg(value_name = "MODEL")]
     pub(crate) model: PathBuf,
-    /// Images, folders, archives or `-` for standard input; tables or .txt files if the model was trained on those
+    /// Images, folders or archives; tables or .txt files if the model was trained on those; `-` is standard input
     #[arg(value_name = "FILE", required_unless_present = "text")]
     pub(crate) files: Vec<PathBuf>,
     /// Classify this text; for a model with several text columns, repeat the flag in their order
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true, conflicts_with_all = ["files", "out", "sort", "why"])]
     pub(crate) text: Vec<String>,
-    /// Write a CSV file: the input rows or image names, plus the columns prediction and confidence
+    /// Write the input rows or image names, plus the columns prediction and confidence (.csv, .parquet or `-`)
     ///
-    /// Answers for photos and texts are cached, so the same command resumes after an interruption.
+    /// `-` writes CSV to standard output. Answers for photos and texts are cached, so the same command resumes after an interruption.
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
     /// Copy each photo into a folder of its class below DIR; the same command resumes after an interruption
@@ -52,6 +52,11 @@ pub struct PredictArgs {
     /// A sample without an answer gets a row of NaN. A convolution gives the mean of each channel.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["text", "why", "sort", "share_photos", "share_texts"])]
     pub(crate) embeddings: Option<PathBuf>,
+    /// Write all probabilities, or a number and the ends of its interval, as such an array
+    ///
+    /// The rows of a table are then not printed, not even with --json.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["text", "why", "sort"])]
+    pub(crate) outputs: Option<PathBuf>,
     /// The layer of --embeddings, from 0 [default: the last]
     #[arg(long, value_name = "N", requires = "embeddings")]
     pub(crate) layer: Option<usize>,

@@ -7,6 +7,9 @@ use super::{NetworkArgs, NodeArgs};
 /// `ffp2p sweep`
 #[derive(Args, Clone, Debug)]
 pub struct SweepArgs {
+    /// The data set, as in --data
+    #[arg(value_name = "SET", conflicts_with = "data")]
+    pub(crate) set: Option<String>,
     /// Try these values of a setting, as in `lr=0.001,0.003` or `seed=1..3`; all combinations are trained
     ///
     /// Values that have commas themselves are separated by semicolons, as in 'layers=784,100;784,500'. Repeating a
@@ -19,6 +22,12 @@ pub struct SweepArgs {
     /// The same for the free text of a table; they get token ids, which reveal the texts
     #[arg(long, conflicts_with = "share_photos")]
     pub(crate) share_texts: bool,
+    /// Train all runs on this machine, without a network
+    #[arg(long, conflicts_with_all = ["share_photos", "share_texts", "peer", "listen"])]
+    pub(crate) alone: bool,
+    /// Take the end of standard input as Ctrl-C: for programs that start this one
+    #[arg(long, hide = true)]
+    pub(crate) stop_on_eof: bool,
     #[command(flatten)]
     pub(crate) node: NodeArgs,
 }

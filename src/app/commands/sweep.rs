@@ -6,12 +6,12 @@ use super::shared::{
     error::CommandError,
     event_sinks::event_sinks,
     signals::Signals,
-    start_checks::{CheckedNode, check_nodes},
+    start_checks::{CheckedNode, check_alone, check_nodes},
 };
 use crate::{
     app::{
         awake::stay_awake_while_busy,
-        cli::SweepArgs,
+        cli::{NodeArgs, SweepArgs},
         view::{layout::field, line},
     },
     data::{Source, counted},
@@ -30,10 +30,16 @@ use crate::{
 /// The width of the labels of a dry run, in a pipe.
 const WIDTH: usize = 10;
 
-pub(super) fn run(args: SweepArgs) -> Result<(), CommandError> {
+pub(super) fn run(mut args: SweepArgs) -> Result<(), CommandError> {
+    args.node.spec.data = args.node.spec.data.or(args.set);
     let env = Env::process();
     let node = &args.node;
     let signals = if node.output.dry_run { None } else { Some(Signals::listen_as_node()?) };
+    if let Some(signals) = &signals
+        && args.stop_on_eof
+    {
+        signals.stop_on_eof();
+    }
     let threads = thread_count(node.threads, 1)?;
     let (config, axes) = read_sweep(node.spec.clone(), &args.vary)
         .map_err(|error| CommandError::Usage(error.to_string()))?;
@@ -46,7 +52,12 @@ pub(super) fn run(args: SweepArgs) -> Result<(), CommandError> {
         shares_texts: args.share_texts,
         ..node.job(config).threads(threads)
     };
-    let CheckedNode { network, protocol, .. } = check_nodes(&job, node, node.store.as_slice())?;
+    let checked = if args.alone {
+        check_alone(&job, &node.output)?;
+        None
+    } else {
+        Some(check_nodes(&job, node, node.store.as_slice())?)
+    };
     let sweep = Sweep { job, axes };
     if signals.is_none() {
         print_dry_run(check_runs(&sweep)?, node.output.json);
@@ -63,15 +74,15 @@ pub(super) fn run(args: SweepArgs) -> Result<(), CommandError> {
         check_runs(&sweep)?;
     }
 
-    let mut network: Network = node.network.settle(network)?;
-    network.name = node.node_name.clone().unwrap_or(network.name);
-    let protocol = ffp2p_proto::Config { audit_seed: private_seed(), ..protocol };
     let site = node.output.site(false)?;
-    let online = Online::start(env, &network)?;
+    let room = checked.map(|checked| go_online(node, checked)).transpose()?;
     stay_awake_while_busy();
 
     let mut sink = event_sinks(node.output.view(), &node.output, site.clone(), false)?;
-    let venue = Venue { network: Some((&network, protocol, online.handle())), nice: node.nice };
+    let network = room
+        .as_ref()
+        .map(|(network, protocol, online)| (network, protocol.clone(), online.handle()));
+    let venue = Venue { network, nice: node.nice };
     let mut show = |comparison: &_| site.iter().for_each(|site| site.show_comparison(comparison));
     let ended = sweep.run(env, &venue, &mut *sink, &mut show);
     let (_, best) = ended.map_err(|error| {
@@ -98,6 +109,16 @@ pub(super) fn run(args: SweepArgs) -> Result<(), CommandError> {
         ),
     }
     Ok(())
+}
+
+fn go_online(
+    node: &NodeArgs,
+    CheckedNode { network, protocol, .. }: CheckedNode,
+) -> Result<(Network, ffp2p_proto::Config, Online), CommandError> {
+    let mut network = node.network.settle(network)?;
+    network.name = node.node_name.clone().unwrap_or(network.name);
+    let online = Online::start(Env::process(), &network)?;
+    Ok((network, ffp2p_proto::Config { audit_seed: private_seed(), ..protocol }, online))
 }
 
 /// Takes each run through a dry run.

@@ -10,7 +10,8 @@ use crate::{
     job::{Job, Mode},
 };
 
-pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
+pub(super) fn run(mut args: TrainArgs) -> Result<(), CommandError> {
+    args.spec.data = args.spec.data.or(args.set);
     let env = Env::process();
     let threads = thread_count(args.threads, 1)?;
     let job = Job {
@@ -25,6 +26,9 @@ pub(super) fn run(args: TrainArgs) -> Result<(), CommandError> {
     }
 
     let signals = Signals::listen()?;
+    if args.stop_on_eof {
+        signals.stop_on_eof();
+    }
     let mut sink = event_sinks(
         args.output.view(),
         &args.output,

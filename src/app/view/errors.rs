@@ -1,4 +1,5 @@
 //! Errors and remarks on standard error: labelled in a terminal, and after the program's name otherwise.
+//! A program that starts this one may ask for them as events instead.
 
 use std::io::Write;
 
@@ -6,9 +7,17 @@ use console::Term;
 
 use super::{
     layout::StatusLine,
-    output::{escaped, is_capable},
+    output::{escaped, is_capable, line},
     queue::Log,
 };
+use crate::events::reports::Report;
+
+/// If this environment variable is `json`, errors, warnings and remarks are events on standard output.
+pub(crate) const MESSAGES_VARIABLE: &str = "FFP2P_MESSAGES";
+
+pub(crate) fn are_messages_events() -> bool {
+    std::env::var_os(MESSAGES_VARIABLE).is_some_and(|format| format == "json")
+}
 
 const PREFIX: &str = "ffp2p: ";
 const REMARK_PREFIX: &str = "note: ";
@@ -26,6 +35,9 @@ fn write_labelled(mut to: impl Write, plain: &str, lines: &[StatusLine]) {
 
 /// Prints an error or a warning on standard error.
 pub fn complain(text: &str) {
+    if are_messages_events() {
+        return line(&Report::Warning { message: text.to_owned() }.to_json());
+    }
     write_labelled(std::io::stderr(), text, &[StatusLine::warning("Warning", text)]);
 }
 
@@ -40,6 +52,9 @@ pub(crate) fn report(plain: &str, lines: &[StatusLine]) {
 
 /// Prints something that is no error, above the board if there is one.
 pub(crate) fn remark(text: &str) {
+    if are_messages_events() {
+        return line(&Report::Remark { message: text.to_owned() }.to_json());
+    }
     write_labelled(Log, &format!("{REMARK_PREFIX}{text}"), &[StatusLine::note(text)]);
 }
 

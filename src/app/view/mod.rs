@@ -15,9 +15,11 @@ mod speed;
 
 pub(crate) use brief::saved_lines;
 pub use errors::complain;
-pub(crate) use errors::{error_in, is_complaint, remark, report};
+pub(crate) use errors::{
+    MESSAGES_VARIABLE, are_messages_events, error_in, is_complaint, remark, report,
+};
 pub(crate) use layout::Counter;
-pub(crate) use output::line;
+pub(crate) use output::{StandardOutput, can_ask, line};
 pub use queue::Log;
 pub(crate) use sentences::{sentence, time_spent, trained};
 pub use sinks::{JsonLines, TextView, for_stdout};

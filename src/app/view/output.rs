@@ -2,7 +2,11 @@
 //!
 //! Rule: text from a file or a peer reaches a terminal only through [`escaped`]. A closed pipe is not an error.
 
-use std::{borrow::Cow, env, io::Write};
+use std::{
+    borrow::Cow,
+    env,
+    io::{self, IsTerminal as _, Write},
+};
 
 use console::Term;
 
@@ -25,10 +29,42 @@ pub(super) fn is_capable(stream: &Term) -> bool {
     };
     stream.is_term()
         && has_escapes
+        && !is_in_notebook()
         && stream
             .size_checked()
             .is_some_and(|(rows, columns)| rows >= MIN_ROWS && columns >= MIN_COLUMNS)
         && matches!(env::var("CI").unwrap_or_default().as_str(), "" | "0" | "false")
+}
+
+/// A notebook runs `!ffp2p` in a terminal that can neither move its cursor nor answer a question.
+fn is_in_notebook() -> bool {
+    // IPython's kernel sets these, whichever program has started it.
+    let has = |name, value| env::var_os(name).is_some_and(|own| own == value);
+    has("TERM", "xterm-color") && has("GIT_PAGER", "cat") && has("CLICOLOR", "1")
+}
+
+/// Whether a person can type an answer.
+pub(crate) fn can_ask() -> bool {
+    io::stdin().is_terminal() && !is_in_notebook()
+}
+
+/// Standard output for a file's content, which is escaped only for a terminal.
+pub(crate) struct StandardOutput;
+
+impl Write for StandardOutput {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let mut out = io::stdout().lock();
+        if out.is_terminal() {
+            out.write_all(escaped(&String::from_utf8_lossy(bytes)).as_bytes())?;
+        } else {
+            out.write_all(bytes)?;
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        io::stdout().flush()
+    }
 }
 
 /// Prints a line on standard output.
@@ -41,7 +77,7 @@ pub(super) fn print(text: &str) {
     if text.is_empty() {
         return;
     }
-    let mut out = std::io::stdout().lock();
+    let mut out = io::stdout().lock();
     let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
 }
 

@@ -12,12 +12,13 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{
-    errors::complain,
+    brief::headlines,
+    errors::{are_messages_events, complain, remark},
     output::line,
     printer::{self, Style},
     queue::{Item, Log, Sender, queue},
 };
-use crate::events::{Event, EventSink, Note};
+use crate::events::{Event, EventSink, Headline, Note, Topic};
 
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -68,7 +69,16 @@ impl EventSink for ParentLines {
 
 impl EventSink for JsonLines {
     fn take_note(&mut self, note: Note) {
-        line(&note_as_json(&Note { headlines: None, ..note }));
+        line(&note_as_json(&Note { headlines: None, ..note.clone() }));
+        if are_messages_events() {
+            for Headline { topic, text } in headlines(note) {
+                if topic == Topic::Warning {
+                    complain(&text);
+                } else if topic == Topic::Remark {
+                    remark(&text);
+                }
+            }
+        }
     }
 
     fn on_event(&mut self, event: &Event) {

@@ -68,14 +68,16 @@ pub use crate::{
     conventions::{Background, Baseline, Details},
     file_type::lfs_pointer,
     formats::{
+        cell_type::CellType,
         folder::{
             FoundImage, ImageList, file_state, holds_any_file, image_paths, images_below,
             is_container, visit_images,
         },
+        parquet::writer::{Original, ParquetWriter},
         spreadsheet::Spreadsheet,
         table::{
-            PredictionBlock, PredictionInput, PredictionRecord, column_names, documents_as_csv,
-            first_rows,
+            PredictionBlock, PredictionInput, PredictionRecord, RowNote, column_names,
+            documents_as_csv, first_rows,
         },
     },
     frame::{Frame, MAX_PHOTO_SIDE, PHOTO_SIDE, Turn},

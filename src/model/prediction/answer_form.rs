@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::bulk::likeliest;
 use crate::{
-    data::{Spreadsheet, listed_names, rounded},
+    data::{CellType, Spreadsheet, listed_names, rounded},
     ff::{Estimate, LabelSet, Target},
     spec::Spec,
     text::shown,
@@ -117,17 +117,57 @@ impl AnswerForm {
 
     /// The names of the columns that [`AnswerForm::cells`] fills.
     pub(crate) fn columns(&self) -> Vec<String> {
-        let others = match &self.target {
-            Target::Labels(_) => {
-                Vec::from_iter(self.names.iter().map(|name| Spreadsheet::probability_name(name)))
+        self.typed_columns().iter().map(|(name, _)| Spreadsheet::text(name).into_owned()).collect()
+    }
+
+    /// The columns that [`AnswerForm::exact_cells`] fills.
+    pub(crate) fn typed_columns(&self) -> Vec<(String, CellType)> {
+        let (first, others) = match &self.target {
+            Target::Labels(_) => (
+                CellType::Text,
+                Vec::from_iter(self.names.iter().map(|name| Spreadsheet::probability_name(name))),
+            ),
+            Target::Number(_) => {
+                (CellType::Number, Spreadsheet::BOUND_NAMES.map(str::to_owned).into())
             }
-            Target::Number(_) => Spreadsheet::BOUND_NAMES.map(str::to_owned).into(),
             Target::Class | _ => {
-                return Spreadsheet::answer_names(self.top.unwrap_or(1).min(self.names.len()))
-                    .collect();
+                let are_whole = self.names.iter().all(|it| CellType::of(it) == CellType::Integer);
+                let class = if are_whole { CellType::Integer } else { CellType::Text };
+                let names = Spreadsheet::answer_names(self.top.unwrap_or(1).min(self.names.len()));
+                return names.zip([class, CellType::Number].into_iter().cycle()).collect();
             }
         };
-        Spreadsheet::answer_names(1).take(1).chain(others).collect()
+        let others = others.into_iter().map(|name| (name, CellType::Number));
+        Spreadsheet::answer_names(1).zip([first]).chain(others).collect()
+    }
+
+    /// The cells for a file that no spreadsheet opens: nothing is rounded or escaped.
+    pub(crate) fn exact_cells(&self, row: ArrayView1<'_, f32>) -> Vec<String> {
+        match &self.target {
+            Target::Number(_) => self.cells(row, false),
+            Target::Labels(_) => {
+                let labels = self.joined(&self.answer(row));
+                [labels].into_iter().chain(row.iter().map(f32::to_string)).collect()
+            }
+            Target::Class | _ => {
+                let pair = |label: usize| [self.names[label].clone(), row[label].to_string()];
+                self.listed(row).into_iter().flat_map(pair).collect()
+            }
+        }
+    }
+
+    /// The length of [`AnswerForm::outputs`].
+    pub(crate) fn output_count(&self) -> usize {
+        if self.target.as_number().is_some() { 3 } else { self.names.len() }
+    }
+
+    /// All probabilities, or a number and the ends of its interval, which are NaN if there is none.
+    pub(crate) fn outputs(&self, row: ArrayView1<'_, f32>) -> Vec<f64> {
+        let Some(Estimate { value, interval, .. }) = self.estimate(row) else {
+            return row.iter().copied().map(f64::from).collect();
+        };
+        let [low, high] = interval.unwrap_or([f64::NAN; 2]);
+        vec![value, low, high]
     }
 
     pub(crate) fn cells(&self, row: ArrayView1<'_, f32>, has_decimal_commas: bool) -> Vec<String> {

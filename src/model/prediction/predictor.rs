@@ -206,7 +206,7 @@ fn answer_rows(
     let mut answers = Vec::new();
     session.answer_table(&table, |_, found| {
         for (row, note) in found.probabilities.rows().into_iter().zip(found.notes) {
-            answers.push(Prediction { note, ..model.prediction(row.to_vec()) });
+            answers.push(Prediction { note: note.in_words(), ..model.prediction(row.to_vec()) });
         }
         Ok::<_, PredictError>(())
     })?;

@@ -5,7 +5,7 @@ use ndarray::Array2;
 use super::{PredictError, Prediction};
 use crate::{
     backbone::{FeaturesError, TextEncoder, is_unreadable, text_record},
-    data::{BackboneId, Column, Images, PredictionBlock},
+    data::{BackboneId, Column, Images, PredictionBlock, RowNote},
     env::Env,
     ff::Fidelity,
     model::trained_network::Model,
@@ -18,7 +18,7 @@ use crate::{
 #[derive(Default)]
 pub(crate) struct RowAnswers {
     pub(crate) probabilities: Array2<f32>,
-    pub(crate) notes: Vec<Option<String>>,
+    pub(crate) notes: Vec<RowNote>,
     /// Empty unless they were asked for.
     pub(crate) embeddings: Vec<Vec<f32>>,
 }
@@ -57,14 +57,14 @@ impl Model {
         row.resize(inputs.len(), 0);
         // Table cells are trimmed too.
         let texts = Vec::from_iter(texts.iter().map(|text| text.trim()));
-        let mut found = self.answer_rows(
+        let found = self.answer_rows(
             env,
             &Images::new(inputs.len(), row),
             &texts,
-            vec![None],
+            vec![RowNote::default()],
             &Pool::new(1),
         )?;
-        let note = found.notes.remove(0);
+        let note = found.notes[0].in_words();
         Ok(Prediction { note, ..self.prediction(found.probabilities.row(0).to_vec()) })
     }
 
@@ -85,7 +85,7 @@ impl Model {
         env: &Env,
         rows: &Images,
         texts: &[&str],
-        mut notes: Vec<Option<String>>,
+        mut notes: Vec<RowNote>,
         pool: &Pool,
     ) -> Result<RowAnswers, FeaturesError> {
         let mut with_features = None;
@@ -106,7 +106,7 @@ impl Model {
         encoder: &TextEncoder,
         rows: &Images,
         texts: &[&str],
-        notes: &mut [Option<String>],
+        notes: &mut [RowNote],
         pool: &Pool,
     ) -> Result<Vec<Vec<u8>>, FeaturesError> {
         let tokenized: Vec<_> =
@@ -114,18 +114,15 @@ impl Model {
         let columns = Column::text_names(&self.spec.form.table);
         let by_row = texts.chunks(columns.len()).zip(tokenized.chunks(columns.len()));
         for ((texts, tokenized), note) in by_row.zip(notes) {
-            let mut all = Vec::from_iter(note.take());
-            all.extend(
-                texts
-                    .iter()
-                    .zip(&columns)
-                    .filter_map(|(text, column)| flaw(text, column, encoder.id())),
-            );
-            if tokenized.iter().any(|text| text.is_cut) {
-                let limit = thousands(encoder.max_tokens() as u64);
-                all.push(format!("the text was cut to at most {limit} tokens"));
+            for (text, column) in texts.iter().zip(&columns) {
+                if let Some(flaw) = flaw(text, column, encoder.id()) {
+                    note.add(Some(column), flaw);
+                }
             }
-            *note = (!all.is_empty()).then(|| all.join("; "));
+            if let Some(at) = tokenized.iter().position(|text| text.is_cut) {
+                let limit = thousands(encoder.max_tokens() as u64);
+                note.add(Some(&columns[at]), format!("the text was cut to at most {limit} tokens"));
+            }
         }
 
         let others = Column::before_texts(&self.spec.form.table).len();

@@ -3,7 +3,7 @@
 //! Rule: this machine's latest request comes first; among several others, the user chooses.
 //! A peer's spec is checked and shown before training.
 
-use std::io::{BufRead, IsTerminal as _};
+use std::io::BufRead;
 
 use crate::{
     app::{
@@ -12,7 +12,7 @@ use crate::{
             access::{Unlock, unlock, unlocking},
             error::CommandError,
         },
-        view::line,
+        view::{can_ask, line},
     },
     data::Reading,
     env::Env,
@@ -159,7 +159,7 @@ async fn discover_or_resume(
     if let Some(invitation) = around.invitation(None)? {
         return Ok(Target::Invitation(invitation));
     }
-    let is_interactive = !node.output.json && std::io::stdin().is_terminal();
+    let is_interactive = !node.output.json && can_ask();
     match around.joinable(env, network, None) {
         Ok(Some(found)) => return Ok(found.into()),
         Ok(None) => {}

@@ -91,6 +91,8 @@ fn report(model: &Model, trained: Option<&[Trainers]>) -> Report {
         classes: form.names(spec.network.classes),
         layers: spec.network.layers.to_string(),
         weights: weights(model),
+        epochs: spec.epochs,
+        threshold: spec.target().as_labels().map(|labels| labels.threshold().into()),
         settings: typed_settings(spec, None)
             .into_iter()
             .map(|setting| (setting.flag, setting.value))

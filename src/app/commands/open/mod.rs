@@ -30,7 +30,7 @@ use crate::{
             },
             http::serve,
         },
-        view::line,
+        view::{can_ask, line},
     },
     node::joining::network::runtime,
     project::Projects,
@@ -121,7 +121,7 @@ pub fn is_started_by_a_person() -> bool {
     // GNOME's launcher names the process that it starts; children inherit that name, but not the number.
     let is_launched = env::var("GIO_LAUNCHED_DESKTOP_FILE_PID")
         .is_ok_and(|pid| pid == std::process::id().to_string());
-    let is_in_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
+    let is_in_terminal = can_ask() && io::stdout().is_terminal();
     is_in_terminal
         || is_launched
         || parent_name().is_some_and(|name| {

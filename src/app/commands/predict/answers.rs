@@ -8,12 +8,13 @@ use std::{
 use ndarray::ArrayView1;
 use serde_json::json;
 
+use super::column_notes::ColumnNotes;
 use crate::{
     app::{
         cli::PredictArgs,
         view::{self, Counter, complain},
     },
-    data::counted,
+    data::{RowNote, counted},
     model::{AnswerForm, Model, Prediction, UNLIKE},
     text::{shown, thousands},
 };
@@ -24,6 +25,8 @@ pub(super) struct Answers {
     json: bool,
     /// Whether the answers go to a file instead of being printed as text.
     is_quiet: bool,
+    /// Whether a table's rows get their objects, which name their own flaws.
+    has_json_rows: bool,
     /// Whether the folders show the answers, and which photos are unfamiliar.
     is_sorted: bool,
     min_confidence: f32,
@@ -38,7 +41,8 @@ impl Answers {
             summary: Summary::new(model.spec.network.classes),
             form: AnswerForm::new(&model.spec, args.top.map(usize::from)),
             json: args.json,
-            is_quiet: args.out.is_some(),
+            is_quiet: args.out.is_some() || args.outputs.is_some(),
+            has_json_rows: args.json && args.outputs.is_none(),
             is_sorted: args.sort.is_some(),
             min_confidence: args.min_confidence,
             counter,
@@ -80,6 +84,29 @@ impl Answers {
         }
     }
 
+    /// `line` is `None` for a text file.
+    pub(super) fn print_row(
+        &self,
+        name: impl Fn() -> String,
+        row: ArrayView1<'_, f32>,
+        line: Option<usize>,
+        note: &RowNote,
+    ) {
+        if self.has_json_rows || (self.json && line.is_none()) {
+            self.print(&name(), row, line, note.in_words().as_deref());
+        } else if !self.is_quiet {
+            self.print(&name(), row, line, None);
+        }
+    }
+
+    pub(super) fn print_notes(&self, notes: ColumnNotes) {
+        if !self.has_json_rows {
+            for note in notes.in_words() {
+                self.complain(&note);
+            }
+        }
+    }
+
     /// `number` is the line of a table's row. The `note` is on unreadable cells, or on a sample unlike the training's.
     pub(super) fn print(
         &self,
@@ -90,8 +117,7 @@ impl Answers {
     ) {
         if !self.json {
             if let Some(note) = note {
-                let in_line = number.map(|number| format!(" (line {number})")).unwrap_or_default();
-                self.remark(&format!("{sample}{in_line}: {note}"));
+                self.remark(&format!("{sample}: {note}"));
             }
             if !self.is_quiet {
                 self.counter.line(&format!("{sample}: {}", self.form.in_words(row)));
@@ -111,7 +137,7 @@ impl Answers {
 
     /// Prints a record that holds no sample, which is no failure.
     pub(super) fn print_unanswered(&self, row: &str, number: usize, reason: &str) {
-        if self.json {
+        if self.has_json_rows {
             self.counter.line(&json!({ "file": row, "line": number, "error": reason }).to_string());
         } else if !self.is_quiet {
             self.counter.line(&format!("{row}: no answer: {reason}"));

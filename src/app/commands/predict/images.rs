@@ -5,7 +5,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{answers::Answers, embeddings::Embeddings, photo_table::PhotoTable, sorting::Sorting};
+use super::{
+    answers::Answers, arrays::Arrays, destination::Destination, photo_list::PhotoList,
+    sorting::Sorting,
+};
 use crate::{
     app::cli::PredictArgs,
     env::Cancelled,
@@ -20,9 +23,9 @@ struct Outputs<'a> {
     inference: &'a Inference,
     answers: &'a mut Answers,
     sorting: Option<&'a mut Sorting>,
-    embeddings: Option<&'a mut Embeddings>,
+    arrays: &'a mut Arrays,
     has_inverted: bool,
-    table: Option<PhotoTable>,
+    table: Option<PhotoList>,
 }
 
 /// Prints each prediction, and returns the table for `--out` if there is any.
@@ -31,17 +34,15 @@ pub(super) fn answer(
     args: &PredictArgs,
     answers: &mut Answers,
     sorting: Option<&mut Sorting>,
-    embeddings: Option<&mut Embeddings>,
-) -> Result<Option<PhotoTable>, Cancelled> {
-    let table = args
-        .out
-        .as_ref()
-        .map(|out| PhotoTable::new(out, answers.form().columns(), args.top.is_some()));
+    arrays: &mut Arrays,
+) -> Result<Option<PhotoList>, Cancelled> {
+    let table =
+        Destination::of(args).map(|out| PhotoList::new(out, answers.form(), args.top.is_some()));
     let mut outputs = Outputs {
         inference: session.inference(),
         answers,
         sorting,
-        embeddings,
+        arrays,
         has_inverted: false,
         table,
     };
@@ -65,9 +66,7 @@ impl PhotoSink for Outputs<'_> {
             ));
         }
         self.answers.print_photo(&name, &prediction);
-        if let Some(embeddings) = &mut self.embeddings {
-            embeddings.add(Some(&embedding));
-        }
+        self.arrays.add((&prediction.probabilities).into(), &embedding);
         if let Some(sorting) = &mut self.sorting {
             sorting.place(&path, file, &prediction);
         }
@@ -75,20 +74,14 @@ impl PhotoSink for Outputs<'_> {
         let Some(table) = &mut self.table else { return };
         let is_unfamiliar =
             self.inference.has_detector().then_some(prediction.is_out_of_distribution);
-        table.add(
-            &name,
-            self.answers.form().cells((&prediction.probabilities).into(), false),
-            is_unfamiliar,
-        );
+        table.add(&name, self.answers.form(), (&prediction.probabilities).into(), is_unfamiliar);
     }
 
     fn on_failure(&mut self, path: PathBuf, error: PredictError) {
         let name = shown_path(&path);
         let reason = error.to_string();
         self.answers.fail(&name, &reason);
-        if let Some(embeddings) = &mut self.embeddings {
-            embeddings.add(None);
-        }
+        self.arrays.add_unanswered();
         if let Some(table) = &mut self.table {
             table.add_error(&name, &reason);
         }

@@ -1,8 +1,12 @@
 //! `ffp2p predict`: answers images or table rows. An unreadable file or cell does not stop the rest.
 
+mod answered_table;
 mod answers;
-mod embeddings;
+mod arrays;
+mod column_notes;
+mod destination;
 mod images;
+mod photo_list;
 mod photo_table;
 mod progress;
 mod rows;
@@ -10,7 +14,7 @@ mod sharing;
 mod sorting;
 mod why;
 
-use std::{path::Path, sync::Arc};
+use std::{io, path::Path, sync::Arc};
 
 use super::shared::{
     backbone::require_backbone_of_file,
@@ -27,7 +31,8 @@ use crate::{
     text::{shown_path, thousands},
 };
 use answers::Answers;
-use embeddings::Embeddings;
+use arrays::Arrays;
+use destination::Destination;
 use ffp2p_files::output_file;
 use progress::Progress;
 use sharing::Sharing;
@@ -41,7 +46,7 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     let is_table = !model.spec.form.table.is_empty();
     check_out(&model.spec, &args)?;
     check_task(&model.spec, &args)?;
-    let mut embeddings = Embeddings::begin(&model.spec, &args)?;
+    let mut arrays = Arrays::begin(&model.spec, &args)?;
     if args.is_shared() {
         sharing::check(&model, &args)?;
     }
@@ -64,7 +69,7 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
 
     let env = Env::process();
     let inference = Inference::new(env, Arc::clone(&model), args.fast)?
-        .with_embeddings(embeddings.as_ref().map(Embeddings::layer));
+        .with_embeddings(arrays.embedded_layer());
     let sharing = if args.is_shared() {
         Some(Sharing::start(&model, &args, progress.gauge())?)
     } else {
@@ -80,11 +85,10 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     progress.mention_pause();
 
     let outcome = env.check().and_then(|()| {
-        let embeddings = embeddings.as_mut();
         if is_table {
-            return Ok((rows::answer(&session, &args, &mut answers, embeddings)?, None));
+            return Ok((rows::answer(&session, &args, &mut answers, &mut arrays)?, None));
         }
-        Ok((None, images::answer(&session, &args, &mut answers, sorting.as_mut(), embeddings)?))
+        Ok((None, images::answer(&session, &args, &mut answers, sorting.as_mut(), &mut arrays)?))
     });
     let computed = session.computed();
     progress.counter().clear();
@@ -97,21 +101,33 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
 
     let has_sorted = sorting.map_or(Ok(false), Sorting::finish)?;
     answers.print_summary(computed);
-    if let Some(out) = &args.out {
-        let written = match photo_table {
-            Some(table) if answers.has_photos() => Some(table.finish(out)),
-            _ => written,
-        };
-        if let Some(written) = written {
-            written
-                .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(out))))?;
-            view::remark(&format!("the answers are in {}", shown_path(out)));
+    let written = match photo_table {
+        Some(table) if answers.has_photos() => Some(table.finish()),
+        _ => written,
+    };
+    if let Some((destination, written)) = Destination::of(&args).zip(written) {
+        report_written(destination, written)?;
+    }
+    arrays.finish(is_table && answers.failed() == 0)?;
+    check_all_read(answers.failed(), is_table || has_sorted || answers.has_photos())
+}
+
+fn report_written(
+    destination: Destination<'_>,
+    written: io::Result<()>,
+) -> Result<(), CommandError> {
+    let name = destination.file().map(shown_path);
+    match (written, name) {
+        (Ok(()), Some(name)) => view::remark(&format!("the answers are in {name}")),
+        (Ok(()), None) => {}
+        // The reader has seen enough, as `head` does.
+        (Err(error), None) if error.kind() == io::ErrorKind::BrokenPipe => {}
+        (Err(error), name) => {
+            let name = name.as_deref().unwrap_or("standard output");
+            return Err(CommandError::Failed(format!("{name}: {error}")));
         }
     }
-    if let Some(embeddings) = embeddings {
-        embeddings.finish(is_table && answers.failed() == 0)?;
-    }
-    check_all_read(answers.failed(), is_table || has_sorted || answers.has_photos())
+    Ok(())
 }
 
 fn check_all_read(failed: u64, has_input: bool) -> Result<(), CommandError> {
@@ -152,21 +168,23 @@ fn open_journal(session: &mut Session<'_>, args: &PredictArgs) {
 fn check_out(spec: &Spec, args: &PredictArgs) -> Result<(), CommandError> {
     let Some(out) = &args.out else { return Ok(()) };
     let takes_one = !spec.form.table.is_empty() && !spec.form.has_texts();
-    let own = out.extension().unwrap_or_default();
-    let reason =
-        if !["csv", "tsv", "txt"].into_iter().any(|ending| own.eq_ignore_ascii_case(ending)) {
-            "the answers are written as CSV; name a .csv file"
-        } else if args.files.iter().any(|file| output_file::is_same(file, out)) {
-            "this would replace the table that is read; name another file"
-        } else if takes_one && args.files.len() > 1 {
-            "it holds one table; run the command once for each"
-        } else if is_made_with(out, args.sort.as_deref()) {
-            return Ok(());
-        } else if is_origins(out, args) {
-            "--sort lists the origins of its photos there; name another file"
-        } else {
-            return check_writable("--out", out);
-        };
+    let destination = Destination::of(args);
+    let is_piped = destination == Some(Destination::StandardOutput);
+    let reason = if destination.is_none() {
+        "name a .csv or .parquet file, or - for standard output"
+    } else if is_piped && args.json {
+        "--json needs standard output too; leave one of them out"
+    } else if !is_piped && args.files.iter().any(|file| output_file::is_same(file, out)) {
+        "this would replace the table that is read; name another file"
+    } else if takes_one && args.files.len() > 1 {
+        "it holds one table; run the command once for each"
+    } else if is_piped || is_made_with(out, args.sort.as_deref()) {
+        return Ok(());
+    } else if is_origins(out, args) {
+        "--sort lists the origins of its photos there; name another file"
+    } else {
+        return check_writable("--out", out);
+    };
     Err(CommandError::Usage(format!("--out {}: {reason}", shown_path(out))))
 }
 

@@ -1,4 +1,4 @@
-//! The file of `predict --out` for photos.
+//! The CSV file of `predict --out` for photos.
 //!
 //! Rule: it is replaced only by a complete table. Until then, each answer goes to a file beside it, and none stays in memory.
 
@@ -16,7 +16,8 @@ pub(super) struct PhotoTable {
     /// Without `--top`, the table has only the columns that scripts expect.
     marks_unfamiliar: bool,
     header: Vec<String>,
-    unfinished_path: PathBuf,
+    /// `None` for standard output, which has no folder.
+    unfinished_path: Option<PathBuf>,
     /// The header and the answers. The file is made for the first answer.
     unfinished: Option<io::Result<File>>,
     answered: usize,
@@ -34,6 +35,19 @@ struct Failure {
 fn encoded(mut table: Spreadsheet, cells: &[String]) -> Vec<u8> {
     table.row(cells);
     table.finish()
+}
+
+fn create(unfinished: &Path) -> io::Result<File> {
+    let mut named = None;
+    let created = output_file::replace_with(unfinished, |file| {
+        named = Some(file.try_clone()?);
+        Ok(())
+    });
+    match (created, named) {
+        (Ok(()), Some(file)) => Ok(file),
+        // The name matters only after an interruption.
+        _ => tempfile::tempfile_in(folder_of(unfinished)),
+    }
 }
 
 /// Reads a row without its line break. One within quotes belongs to a cell.
@@ -66,13 +80,13 @@ fn copy_rows(
 }
 
 impl PhotoTable {
-    pub(super) fn new(out: &Path, columns: Vec<String>, marks_unfamiliar: bool) -> Self {
+    pub(super) fn new(out: Option<&Path>, columns: Vec<String>, marks_unfamiliar: bool) -> Self {
         let names = ["file".to_owned()].into_iter().chain(columns);
         let header = names.chain(marks_unfamiliar.then(|| "unfamiliar".to_owned())).collect();
         Self {
             marks_unfamiliar,
             header,
-            unfinished_path: out.with_extension("unfinished.csv"),
+            unfinished_path: out.map(|out| out.with_extension("unfinished.csv")),
             unfinished: None,
             answered: 0,
             failures: Vec::new(),
@@ -103,31 +117,29 @@ impl PhotoTable {
             return unfinished;
         }
 
-        let mut named = None;
-        let created = output_file::replace_with(&self.unfinished_path, |file| {
-            named = Some(file.try_clone()?);
-            Ok(())
-        });
-        let mut file = match (created, named) {
-            (Ok(()), Some(file)) => file,
-            // The name matters only after an interruption.
-            _ => tempfile::tempfile_in(folder_of(&self.unfinished_path))?,
+        let (mut file, start) = match &self.unfinished_path {
+            Some(path) => (create(path)?, Spreadsheet::new(b',')),
+            None => (tempfile::tempfile()?, Spreadsheet::continued(b',')),
         };
-        file.write_all(&encoded(Spreadsheet::new(b','), &self.header))?;
+        file.write_all(&encoded(start, &self.header))?;
         Ok(file)
     }
 
     pub(super) fn finish(mut self, out: &Path) -> io::Result<()> {
+        output_file::replace_with(out, |file| self.write(file))?;
+        if let Some(path) = &self.unfinished_path {
+            // There may be none.
+            let _ = fs::remove_file(path);
+        }
+        Ok(())
+    }
+
+    pub(super) fn write(&mut self, out: impl Write) -> io::Result<()> {
         let mut unfinished = self.take_unfinished()?;
         unfinished.rewind()?;
-        output_file::replace_with(out, |file| {
-            let mut out = BufWriter::new(file);
-            self.copy(&mut BufReader::new(unfinished), &mut out)?;
-            out.flush()
-        })?;
-        // There may be none.
-        let _ = fs::remove_file(&self.unfinished_path);
-        Ok(())
+        let mut out = BufWriter::new(out);
+        self.copy(&mut BufReader::new(unfinished), &mut out)?;
+        out.flush()
     }
 
     /// Copies the unfinished file, with each failure in its place. Only then is there a column `error`.
@@ -155,7 +167,7 @@ mod tests {
     use super::*;
 
     fn table(out: &Path) -> PhotoTable {
-        PhotoTable::new(out, vec!["prediction".to_owned()], false)
+        PhotoTable::new(Some(out), vec!["prediction".to_owned()], false)
     }
 
     #[test]
@@ -180,8 +192,8 @@ mod tests {
         let mut tables = ["one", "other", "blocked"].map(|name| (name, table(&out)));
         for (name, table) in &mut tables {
             if *name == "blocked" {
-                fs::remove_file(&table.unfinished_path).unwrap();
-                fs::create_dir(&table.unfinished_path).unwrap();
+                fs::remove_file(out.with_extension("unfinished.csv")).unwrap();
+                fs::create_dir(out.with_extension("unfinished.csv")).unwrap();
             }
             table.add(name, vec!["cat".to_owned()], None);
         }
@@ -198,7 +210,7 @@ mod tests {
         let out = folder.path().join("a.csv");
         let mut table = table(&out);
         table.add("photo", vec!["cat".to_owned()], None);
-        fs::write(&table.unfinished_path, "file,prediction\npho").unwrap();
+        fs::write(out.with_extension("unfinished.csv"), "file,prediction\npho").unwrap();
         assert!(table.finish(&out).is_err() && !out.exists());
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{
     io::ErrorKind,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::Once,
     time::{Duration, Instant},
 };
@@ -10,7 +10,7 @@ use std::{
 use ffp2p_files::output_file;
 use parking_lot::Mutex;
 
-use super::sharing::flag_for;
+use super::{destination::Destination, sharing::flag_for};
 use crate::{
     app::{
         cli::PredictArgs,
@@ -47,14 +47,15 @@ impl Progress {
     pub(super) fn new(model: &Model, args: &PredictArgs) -> Self {
         let noun = if model.spec.form.table.is_empty() { "photos" } else { "rows" };
         // Drawing the bar between so many lines would slow them down.
+        let file = Destination::of(args).and_then(Destination::file);
         let scrolls_fast =
-            flag_for(model).is_none() && args.out.is_none() && view::layout::is_terminal();
+            flag_for(model).is_none() && file.is_none() && view::layout::is_terminal();
         let gauge = Gauge::default();
         gauge.set_stage(Some(Stage::Predict));
         Self {
             counter: Counter::new("Predicting", noun, !args.json && !scrolls_fast),
             gauge,
-            out: args.out.clone(),
+            out: file.map(Path::to_owned),
             unsaved_warning: Once::new(),
             disk_checked: Mutex::default(),
             advice: Mutex::new(if args.is_shared() || args.json { None } else { flag_for(model) }),

@@ -1,19 +1,26 @@
 //! Classifies the rows of tables, a block at a time.
 
 use std::{
-    io::{self, Write},
-    path::PathBuf,
+    fs::File,
+    io,
+    path::{Path, PathBuf},
 };
 
 use ffp2p_files::output_file;
 
-use super::{answers::Answers, embeddings::Embeddings};
+use super::{
+    answered_table::{AnsweredTable, Out},
+    answers::Answers,
+    arrays::Arrays,
+    column_notes::ColumnNotes,
+    destination::Destination,
+};
 use crate::{
     app::{cli::PredictArgs, commands::shared::error::CommandError, view},
     backbone::FeaturesError,
     data::{Column, DataError, Hints, PredictionInput, PredictionRecord, listed_names},
     env::{Cancelled, Env},
-    model::{Model, RowAnswers, bulk::Session},
+    model::{Model, bulk::Session},
     text::shown_path,
 };
 
@@ -34,7 +41,7 @@ pub(super) fn answer(
     session: &Session<'_>,
     args: &PredictArgs,
     answers: &mut Answers,
-    mut embeddings: Option<&mut Embeddings>,
+    arrays: &mut Arrays,
 ) -> Result<Option<io::Result<()>>, Cancelled> {
     let model = session.inference().model();
     let hints = Hints { date_order: args.date_order, ..model.spec.hints() };
@@ -43,20 +50,21 @@ pub(super) fn answer(
     let at_a_time = if args.out.is_some() { usize::MAX } else { 1 };
     for files in args.files.chunks(at_a_time) {
         let file = &files[0];
-        let mut classify = |out: Option<&mut dyn Write>| {
+        let mut classify = |out: Option<Out<'_>>| {
             let table = PredictionInput::open_all(
                 files,
                 args.out.as_deref(),
                 &model.spec.form.table,
                 &hints,
             )?;
-            answer_table(session, files, &table, answers, out, embeddings.as_deref_mut())
+            answer_table(session, files, &table, answers, out, arrays)
         };
-        let outcome = match &args.out {
-            Some(path) => {
-                output_file::replace_with(path, |out| classify(Some(out)).map_err(io::Error::other))
-                    .map_err(|error| error.downcast().unwrap_or_else(TableError::Write))
+        let outcome = match Destination::of(args) {
+            Some(Destination::Csv(path)) => replace(path, |file| classify(Some(Out::Csv(file)))),
+            Some(Destination::Parquet(path)) => {
+                replace(path, |file| classify(Some(Out::Parquet(file))))
             }
+            Some(Destination::StandardOutput) => classify(Some(Out::StandardOutput)),
             None => classify(None),
         };
         match outcome {
@@ -72,6 +80,14 @@ pub(super) fn answer(
         }
     }
     Ok(written)
+}
+
+fn replace(
+    path: &Path,
+    fill: impl FnOnce(&mut File) -> Result<(), TableError>,
+) -> Result<(), TableError> {
+    output_file::replace_with(path, |file| fill(file).map_err(io::Error::other))
+        .map_err(|error| error.downcast().unwrap_or_else(TableError::Write))
 }
 
 /// Answers one row, of which only the texts are given.
@@ -103,8 +119,8 @@ fn answer_table(
     files: &[PathBuf],
     table: &PredictionInput<'_>,
     answers: &mut Answers,
-    mut out: Option<&mut dyn Write>,
-    mut embeddings: Option<&mut Embeddings>,
+    out: Option<Out<'_>>,
+    arrays: &mut Arrays,
 ) -> Result<(), TableError> {
     let name = if let [file] = files { shown_path(file) } else { "the texts".to_owned() };
     for remark in table.remarks() {
@@ -114,46 +130,41 @@ fn answer_table(
         answers.fail(&name, &error.to_string());
     }
 
-    let columns = answers.form().columns();
-    if let Some(out) = &mut out {
-        out.write_all(&table.answered_header(&columns))?;
-    }
-
+    let mut out = out.map(|out| out.begin::<TableError>(table, answers.form())).transpose()?;
+    let mut notes = ColumnNotes::default();
     let mut number = 0_u64;
-    session.answer_table(
-        table,
-        |block, RowAnswers { probabilities: found, notes, embeddings: rows }| {
-            for row in found.rows() {
-                answers.count(row, false);
-            }
-            for PredictionRecord { line, document, sample, .. } in block.records() {
-                number += 1;
-                let line = document.is_none().then_some(line);
-                let name = document
-                    .map_or_else(|| format!("{name} row {number}"), |path| shown_path(&path));
-                if let Some(embeddings) = &mut embeddings {
-                    embeddings.add(sample.as_ref().ok().map(|row| &rows[*row][..]));
-                }
-                match (sample, line) {
-                    (Ok(row), _) => {
-                        answers.print(&name, found.row(row), line, notes[row].as_deref())
+    session.answer_table(table, |block, found| {
+        for PredictionRecord { line, document, sample, .. } in block.records() {
+            number += 1;
+            let line = document.is_none().then_some(line);
+            let name =
+                || document.as_deref().map_or_else(|| format!("{name} row {number}"), shown_path);
+            let row = match sample {
+                Ok(row) => row,
+                Err(reason) => {
+                    arrays.add_unanswered();
+                    match line {
+                        Some(line) => answers.print_unanswered(&name(), line, &reason),
+                        None => answers.fail(&name(), &format!("{}: {reason}", name())),
                     }
-                    (Err(reason), Some(line)) => answers.print_unanswered(&name, line, &reason),
-                    (Err(reason), None) => answers.fail(&name, &format!("{name}: {reason}")),
+                    continue;
                 }
-            }
-            if let Some(out) = &mut out {
-                out.write_all(
-                    &block.answered(
-                        columns.len(),
-                        found
-                            .rows()
-                            .into_iter()
-                            .map(|row| answers.form().cells(row, table.has_decimal_commas())),
-                    ),
-                )?;
-            }
-            Ok(())
-        },
-    )
+            };
+
+            let outputs = found.probabilities.row(row);
+            answers.count(outputs, false);
+            arrays.add(outputs, found.embeddings.get(row).map_or(&[], Vec::as_slice));
+            notes.add(&found.notes[row], || {
+                line.map_or_else(name, |line| format!("{} (line {line})", name()))
+            });
+            answers.print_row(name, outputs, line, &found.notes[row]);
+        }
+        if let Some(out) = &mut out {
+            out.add(block, &found.probabilities, answers.form())?;
+        }
+        Ok::<_, TableError>(())
+    })?;
+
+    answers.print_notes(notes);
+    Ok(out.map_or(Ok(()), AnsweredTable::finish)?)
 }

@@ -5,7 +5,7 @@
 
 use std::{
     fs,
-    io::{self, IsTerminal as _, Read as _},
+    io::{self, Read as _},
     path::Path,
     sync::atomic::{AtomicUsize, Ordering},
 };
@@ -15,7 +15,7 @@ use ffp2p_net::{Allowed, Config, Secret};
 
 use super::error::CommandError;
 use crate::{
-    app::{child_process::SECRET_VARIABLE, cli::NetworkArgs},
+    app::{child_process::SECRET_VARIABLE, cli::NetworkArgs, view::can_ask},
     env::Env,
     node::{JoinError, joining::network::is_restricted},
     store::{Disk, Guard},
@@ -157,7 +157,7 @@ fn derive(text: &str) -> Result<Secret, CommandError> {
 /// Reads a line without echo; `None` without a terminal.
 fn prompt(question: &str) -> Result<Option<String>, CommandError> {
     let terminal = Term::stderr();
-    if !(terminal.is_term() && io::stdin().is_terminal()) {
+    if !(terminal.is_term() && can_ask()) {
         return Ok(None);
     }
     TYPED.fetch_add(1, Ordering::Relaxed);

@@ -1,6 +1,6 @@
 //! Gets a missing backbone for a command, which asks before a download if there is a terminal.
 
-use std::io::{self, IsTerminal as _};
+use std::io;
 
 use console::Term;
 use ffp2p_net::Config;
@@ -107,7 +107,7 @@ pub(crate) fn to_stderr(event: &Event) {
 pub(crate) fn may_download(what: &str) -> bool {
     let terminal = Term::stderr();
     let mut answer = String::new();
-    if !(terminal.is_term() && io::stdin().is_terminal()) {
+    if !(terminal.is_term() && view::can_ask()) {
         return true;
     }
     let question = StatusLine::warning("Needed once", format!("Download {what}? [Y/n]"));

@@ -13,6 +13,7 @@ use crate::{
     backbone::FeaturesError,
     cache::SharingError,
     data::DataError,
+    events::reports::Report,
     model::ModelError,
     node::{JoinError, NodeError},
     project::ProjectError,
@@ -85,6 +86,10 @@ impl CommandError {
     #[doc(hidden)]
     pub fn report(&self) {
         let text = self.to_string();
+        if view::are_messages_events() {
+            return view::line(&Report::Error { kind: self.kind(), message: text }.to_json());
+        }
+
         let mut lines = Vec::new();
         // The run's own view has said where it stopped.
         let is_shown = self.exit_code() == Self::Interrupted.exit_code() && layout::is_terminal();
@@ -94,6 +99,21 @@ impl CommandError {
         }
         if !text.is_empty() {
             view::report(&text, &lines);
+        }
+    }
+
+    /// The `kind` of the event `error`.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the exit code sorts the others")]
+    fn kind(&self) -> &'static str {
+        match self {
+            Self::Data(_) | Self::Spec(SpecArgsError::Data(_)) => "data",
+            Self::Node(NodeError::Network(_)) | Self::Sharing(_) => "network",
+            Self::Node(NodeError::Diverged(_)) | Self::Train(TrainError::Diverged(_)) => "diverged",
+            _ => match self.exit_code() {
+                2 => "usage",
+                130 => "interrupted",
+                _ => "other",
+            },
         }
     }
 

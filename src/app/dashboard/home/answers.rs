@@ -90,7 +90,7 @@ pub(super) fn for_row(session: &Session, model: &Model, table: &[u8]) -> Result<
     Ok(in_json(
         model,
         &model.prediction(first.probabilities.row(0).to_vec()),
-        first.notes[0].as_deref(),
+        first.notes[0].in_words().as_deref(),
     ))
 }
 
@@ -115,7 +115,7 @@ pub(super) fn for_table(
         let RowAnswers { probabilities: outputs, notes, .. } = model.answer_block(Env::process(), block, &pool)?;
         for PredictionRecord { line, sample, .. } in block.records().take(SHOWN_ROWS - shown.len()) {
             shown.push(match sample {
-                Ok(row) => json!({ "line": line, "words": form.in_words(outputs.row(row)), "note": notes[row] }),
+                Ok(row) => json!({ "line": line, "words": form.in_words(outputs.row(row)), "note": notes[row].in_words() }),
                 Err(reason) => json!({ "line": line, "words": null, "note": reason }),
             });
         }

@@ -58,6 +58,16 @@ pub(super) fn read_file(file: &Path, limit: u64) -> Result<Option<Vec<u8>>, Data
     if length > limit {
         return Ok(None);
     }
+    read_all(input, file, length, limit)
+}
+
+/// As [`read_file`], for an `input` that is expected to have this `length`.
+pub(super) fn read_all(
+    input: impl Read,
+    file: &Path,
+    length: u64,
+    limit: u64,
+) -> Result<Option<Vec<u8>>, DataError> {
     let mut bytes = memory::reserved(length as usize).map_err(unreadable(file))?;
     // A pipe has no length, and a file may grow.
     input.take(limit + 1).read_to_end(&mut bytes).map_err(unreadable(file))?;

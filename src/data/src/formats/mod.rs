@@ -1,5 +1,6 @@
 //! The reader of each file format, and the dispatch to them.
 
+pub(crate) mod cell_type;
 mod cifar10;
 pub(crate) mod folder;
 pub(crate) mod gunzip;

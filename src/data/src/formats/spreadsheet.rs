@@ -79,9 +79,14 @@ impl Spreadsheet {
     /// The columns of an interval.
     pub const BOUND_NAMES: [&str; 2] = ["prediction_low", "prediction_high"];
 
-    /// The column with the probability of one of several labels.
+    /// The column with the probability of one of several labels, not yet escaped.
     pub fn probability_name(label: &str) -> String {
-        Self::text(&format!("confidence_{label}")).into_owned()
+        format!("confidence_{label}")
+    }
+
+    /// The start of a table without its byte order mark, which only spreadsheets want.
+    pub fn without_mark(start: &[u8]) -> &[u8] {
+        start.strip_prefix(BYTE_ORDER_MARK.as_bytes()).unwrap_or(start)
     }
 
     /// Whether a file with these first bytes holds the answers of an earlier prediction.

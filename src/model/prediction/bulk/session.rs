@@ -27,7 +27,7 @@ use crate::{
     backbone::{FeaturesError, HelperCache, SharedWork, Team, TextEncoder},
     cache::answers::AnswerJournal,
     data::{
-        DataError, FileHash, ImageFlaw, ParallelPass, PredictionBlock, PredictionInput,
+        DataError, FileHash, ImageFlaw, ParallelPass, PredictionBlock, PredictionInput, RowNote,
         decoding_threads,
     },
     env::{Cancelled, Env},
@@ -382,7 +382,7 @@ impl<'a> Session<'a> {
         &self,
         encoder: &TextEncoder,
         block: &PredictionBlock<'_>,
-        notes: &mut [Option<String>],
+        notes: &mut [RowNote],
     ) -> Result<Vec<Sample>, FeaturesError> {
         let model = self.inference.model();
         let inputs =

@@ -193,8 +193,8 @@ fn roles(footer: &Footer, start: &Start, expected: &Expected) -> io::Result<Vec<
 }
 
 fn role(field: &Field, feature: &Value, start: &Start, expected: &Expected) -> io::Result<Role> {
-    // An index without a name is not among the columns that the user knows.
-    if field.name.starts_with("__index_level_") {
+    // An index without a name is not among the columns that the user knows, but it belongs beside the answers.
+    if field.name.starts_with("__index_level_") && !expected.is_question {
         return Ok(Role::Unread);
     }
     if let Some(bytes) =

@@ -27,11 +27,23 @@ pub(super) struct Place<'a> {
 }
 
 impl<'a> Place<'a> {
-    /// The description of a column in a schema, which is a message that follows a mark and its length.
-    pub(super) fn of_column(schema: &'a [u8], column: usize) -> Option<Self> {
+    /// A schema is a message that follows a mark and its length.
+    fn of_schema(schema: &'a [u8]) -> Option<Self> {
         let at = if schema.starts_with(&[0xff; 4]) { 8 } else { 4 };
-        let columns = Self { buffer: schema, at }.follow()?.child(2)?.child(1)?;
-        columns.plus(4 + 4 * column).follow()
+        Self { buffer: schema, at }.follow()?.child(2)
+    }
+
+    /// The description of a column in a schema.
+    pub(super) fn of_column(schema: &'a [u8], column: usize) -> Option<Self> {
+        Self::of_schema(schema)?.child(1)?.plus(4 + 4 * column).follow()
+    }
+
+    /// Where a schema describes each of its columns, and where its metadata lie.
+    pub(super) fn of_parts(schema: &'a [u8]) -> Option<(Vec<usize>, Option<usize>)> {
+        let table = Self::of_schema(schema)?;
+        let count = u32::from_le_bytes(table.child(1)?.bytes()?) as usize;
+        let columns = (0..count).map(|column| Some(Self::of_column(schema, column)?.at));
+        Some((columns.collect::<Option<_>>()?, table.child(2).map(|place| place.at)))
     }
 
     fn plus(self, bytes: usize) -> Self {

@@ -3,6 +3,7 @@
 //! Two Skylake cores read, split and encode a million rows in 3.8 s from CSV. Parquet takes 0.90 of that time with
 //! Snappy and 0.93 with zstd, within 230 MB (`tests/lab/sizes.py`, medians of five runs).
 
+mod arrow_schema;
 mod columns;
 mod cursor;
 mod declared;
@@ -13,6 +14,7 @@ mod spelling;
 #[cfg(test)]
 mod tests;
 mod thrift;
+pub(crate) mod writer;
 
 use std::{fs::File, io, path::Path, sync::Arc};
 

@@ -61,7 +61,7 @@ struct Categories {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BadCell {
     pub(super) row: usize,
-    column: usize,
+    pub(super) column: usize,
     /// Whether it should be a number or a date; otherwise it is an unknown category.
     pub(super) is_numeric: bool,
     flaw: &'static str,
@@ -186,14 +186,16 @@ impl<'a> Encoder<'a> {
         }
     }
 
-    /// Describes the numbers of a row that are far from those of the training.
-    pub(super) fn outliers(&self, row: usize) -> impl Iterator<Item = String> {
+    /// Describes the numbers of a row that are far from those of the training, each after its column.
+    pub(super) fn outliers(&self, row: usize) -> impl Iterator<Item = (usize, String)> {
         self.columns.iter().filter_map(move |&EncodedColumn { column, inputs, ref kind }| {
             let Kind::Numbers(scale) = kind else { return None };
             let number = scale.apply(self.sheet.number(row, column)?);
             let range = Column::exceeded_range(inputs, number)?;
             let cell = quoted(self.sheet, row, column);
-            Some(format!("{cell} is unlike the training rows ({range}), so the answer is a guess"))
+            let flaw =
+                format!("{cell} is unlike the training rows ({range}), so the answer is a guess");
+            Some((column, flaw))
         })
     }
 

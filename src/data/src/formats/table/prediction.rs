@@ -4,6 +4,7 @@
 
 use std::{
     borrow::Cow,
+    collections::BTreeSet,
     path::{Path, PathBuf},
 };
 
@@ -11,25 +12,25 @@ use super::{
     dialect::{
         Records,
         account::{Omission, Reason},
-        parsed::{Expected, MAX_TEXT, Parsed, too_much_text},
+        parsed::{ColumnType, Expected, MAX_TEXT, Parsed, too_much_text},
     },
     encoder::Encoder,
     files::questions,
+    row_note::RowNote,
     sheet::Sheet,
 };
 use crate::{
     column::Column,
     error::DataError,
     formats::{
+        cell_type::CellType,
         numeral::{Mark, Numeral},
+        parquet::{is_parquet_file, writer::Original},
         spreadsheet::Spreadsheet,
     },
     images::Images,
     source::hints::Hints,
 };
-
-/// Cells of a row that its note names.
-const MAX_NOTED: usize = 3;
 
 /// The rows that are answered at a time, and their bytes, at most.
 const BLOCK_ROWS: usize = 1000;
@@ -56,7 +57,7 @@ pub struct PredictionBlock<'a> {
     records: Vec<Result<usize, Omission>>,
     samples: Images,
     texts: Vec<&'a str>,
-    notes: Vec<Option<String>>,
+    notes: Vec<RowNote>,
 }
 
 /// A record of a block.
@@ -135,7 +136,7 @@ impl<'a> PredictionInput<'a> {
         sheet.require_memory(0)?;
         remarks.extend(sheet.remarks());
         remarks.extend(Encoder::new(&sheet, inputs, hints)?.remarks());
-        let has_errors = sheet.left_out().has_any_in_body();
+        let has_errors = sheet.left_out().count_in_body() > 0;
         let has_decimal_commas = proves(&sheet, Mark::Comma)
             || (hints.has_decimal_comma
                 && sheet.separator() == Some(b';')
@@ -198,7 +199,7 @@ impl<'a> PredictionInput<'a> {
         let mut notes = Vec::new();
         self.each_block(|block| {
             bytes.extend_from_slice(&block.samples.pixels);
-            notes.extend_from_slice(&block.notes);
+            notes.extend(block.notes.iter().map(RowNote::in_words));
             Ok::<_, DataError>(())
         })?;
         Ok((Images::new(self.inputs.len(), bytes), notes))
@@ -216,18 +217,77 @@ impl<'a> PredictionInput<'a> {
     /// The start of the answered table, with these further columns. A name that is taken gets a prefix.
     pub fn answered_header(&self, columns: &[String]) -> Vec<u8> {
         let mut table = Spreadsheet::new(self.separator());
-        let error = if self.sheet.find("error").is_some() { "prediction_error" } else { "error" };
         if let Some(header) = self.sheet.header() {
-            let mut names = Vec::from_iter(header.iter().map(|name| Spreadsheet::cell(name)));
-            for mut name in columns.iter().cloned().chain(self.has_errors.then(|| error.into())) {
-                while names.iter().any(|taken| taken.trim() == name) {
-                    name.insert_str(0, Spreadsheet::RENAMED);
-                }
-                names.push(name.into());
-            }
-            table.row(names);
+            let own = header.iter().map(|name| Spreadsheet::cell(name));
+            table.row(own.chain(self.added_names(header, columns).into_iter().map(Cow::from)));
         }
         table.finish()
+    }
+
+    /// The names of these further columns, and of that for errors if there are any, beside the table's `own`.
+    fn added_names(&self, own: &[String], columns: &[String]) -> Vec<String> {
+        let error = if self.sheet.find("error").is_some() { "prediction_error" } else { "error" };
+        let mut taken = BTreeSet::from_iter(own.iter().map(|name| name.trim().to_owned()));
+        let mut names = Vec::new();
+        for mut name in columns.iter().cloned().chain(self.has_errors.then(|| error.into())) {
+            while !taken.insert(name.clone()) {
+                name.insert_str(0, Spreadsheet::RENAMED);
+            }
+            names.push(name);
+        }
+        names
+    }
+
+    /// The Parquet file that has exactly these records, if there is one.
+    pub fn original(&self) -> Option<Original> {
+        let file = self.sheet.file();
+        if self.sheet.has_documents() || !file.is_file() || !is_parquet_file(file) {
+            return None;
+        }
+        // A shard lacks rows, and a partition lacks a column.
+        let original = Original::open(file).ok()?;
+        let stored = original.names();
+        let stored = BTreeSet::from_iter(stored.iter().map(|name| name.trim()));
+        let has_columns = self.sheet.header()?.iter().all(|name| stored.contains(name.as_str()));
+        let records = self.count() + self.sheet.left_out().count_in_body();
+        (has_columns && original.rows() == records).then_some(original)
+    }
+
+    /// The columns that [`PredictionBlock::typed_rows`] fills: the table's own unless an `original` has them, and these.
+    ///
+    /// # Errors
+    /// If the file cannot be read again.
+    pub fn typed_columns(
+        &self,
+        original: Option<&Original>,
+        added: Vec<(String, CellType)>,
+    ) -> Result<Vec<(String, CellType)>, DataError> {
+        let own = original.map_or_else(|| self.sheet.names().to_vec(), Original::names);
+        let (names, types): (Vec<_>, Vec<_>) = added.into_iter().unzip();
+        let types = types.into_iter().chain([CellType::Text]);
+        let added = self.added_names(&own, &names).into_iter().zip(types);
+        if original.is_some() {
+            return Ok(added.collect());
+        }
+        Ok(own.into_iter().zip(self.cell_types()?).chain(added).collect())
+    }
+
+    /// For each column, the type that holds all its cells.
+    fn cell_types(&self) -> Result<Vec<CellType>, DataError> {
+        let declared = |column| match self.sheet.declared_type(column) {
+            Some(ColumnType::Text | ColumnType::Category) => CellType::Text,
+            Some(ColumnType::Number) | None => CellType::Integer,
+        };
+        let mut types = Vec::from_iter((0..self.sheet.names().len()).map(declared));
+        self.sheet.each_block(|sheet| {
+            for record in sheet.body() {
+                for (kind, cell) in types.iter_mut().zip(sheet.record(record)) {
+                    *kind = CellType::of(cell).max(*kind);
+                }
+            }
+            Ok::<_, DataError>(())
+        })?;
+        Ok(types)
     }
 }
 
@@ -241,19 +301,20 @@ fn proves(sheet: &Sheet, mark: Mark) -> bool {
 }
 
 /// Appends the inputs of a row, and returns its note.
-fn encode(encoder: &Encoder<'_>, row: usize, bytes: &mut Vec<u8>) -> Option<String> {
+fn encode(encoder: &Encoder<'_>, row: usize, bytes: &mut Vec<u8>) -> RowNote {
     let sheet = encoder.sheet();
-    let mut flaws = Vec::new();
+    let names = sheet.names();
+    let mut note = RowNote::default();
     if encoder.is_short(row) || sheet.surplus(row).next().is_some() {
-        flaws.push(format!("{} cells for {} columns", sheet.width(row), sheet.names().len()));
+        note.add(None, format!("{} cells for {} columns", sheet.width(row), names.len()));
     }
     encoder.encode(row, bytes, |odd| {
-        if flaws.len() < MAX_NOTED {
-            flaws.push(format!("{} and was ignored", odd.in_words(sheet)));
-        }
+        note.add(Some(&names[odd.column]), format!("{} and was ignored", odd.in_words(sheet)));
     });
-    flaws.extend(encoder.outliers(row).take(MAX_NOTED.saturating_sub(flaws.len()).max(1)));
-    (!flaws.is_empty()).then(|| flaws.join("; "))
+    for (column, flaw) in encoder.outliers(row) {
+        note.add(Some(&names[column]), flaw);
+    }
+    note
 }
 
 impl PredictionBlock<'_> {
@@ -282,8 +343,30 @@ impl PredictionBlock<'_> {
     }
 
     /// For each row, a note on the cells that are unreadable, or unlike those of the training.
-    pub fn notes(&self) -> &[Option<String>] {
+    pub fn notes(&self) -> &[RowNote] {
         &self.notes
+    }
+
+    /// The cells of each record for [`PredictionInput::typed_columns`]. The arguments are those of [`PredictionBlock::answered`].
+    pub fn typed_rows(
+        &self,
+        has_original: bool,
+        columns: usize,
+        mut answers: impl Iterator<Item = Vec<String>>,
+    ) -> impl Iterator<Item = Vec<Cow<'_, str>>> {
+        let width = if has_original { 0 } else { self.sheet.names().len() };
+        self.records.iter().map(move |record| {
+            let mut row = Vec::from_iter(self.sheet.record(*record).take(width).map(Cow::from));
+            row.resize(width, "".into());
+            match record {
+                Ok(_) => row.extend(answers.next().into_iter().flatten().map(Cow::from)),
+                Err(omission) => {
+                    row.resize(width + columns, "".into());
+                    row.push(error_of(*omission).into());
+                }
+            }
+            row
+        })
     }
 
     /// The records with so many further `columns`, in the table's own separator. `answers` has those cells for each sample.

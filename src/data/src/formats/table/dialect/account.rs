@@ -144,8 +144,8 @@ impl LeftOut {
         }
     }
 
-    pub(crate) fn has_any_in_body(&self) -> bool {
-        self.0.keys().any(|reason| reason.is_in_body())
+    pub(crate) fn count_in_body(&self) -> usize {
+        self.0.iter().filter(|(reason, _)| reason.is_in_body()).map(|(_, tally)| tally.count).sum()
     }
 
     pub(crate) fn remarks(self) -> impl Iterator<Item = String> {

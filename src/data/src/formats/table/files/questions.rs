@@ -140,7 +140,11 @@ impl Finder<'_> {
         let read = |table: &Table| {
             Sheet::read(table, &expected, self.inputs, Threshold::PREDICTION, &mut |_, _| Ok(()))
         };
-        let table = choice.tests.first().unwrap_or(&choice.first);
+        let single = Table::new(TableFile::at_or_piped(contents.path));
+        let table = match contents.tree {
+            Some(_) => choice.tests.first().unwrap_or(&choice.first),
+            None => &single,
+        };
         let error = match read(table) {
             Ok(sheet) => return Ok(sheet),
             Err(error) => error,

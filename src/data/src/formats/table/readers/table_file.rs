@@ -16,7 +16,7 @@ use crate::{
     file_type::{self, GZIP, XLSX, ZIP},
     formats::{
         gunzip::MaybeGzip,
-        input::read_file,
+        input::{read_all, read_file},
         parquet::{ParquetFile, is_parquet_file, refusal},
         table::dialect::{
             Records,
@@ -70,6 +70,7 @@ pub(crate) struct TableFile {
     member: Option<(PathBuf, usize)>,
     /// As in [`Expected`].
     pub(crate) partition_depth: usize,
+    is_standard_input: bool,
 }
 
 pub(in crate::formats::table) enum Content {
@@ -105,7 +106,12 @@ impl Content {
 
 impl TableFile {
     pub(crate) fn at(path: &Path) -> Self {
-        Self { path: path.to_owned(), member: None, partition_depth: 0 }
+        Self { path: path.to_owned(), member: None, partition_depth: 0, is_standard_input: false }
+    }
+
+    /// As [`TableFile::at`], but `-` is standard input, unless a file has that name.
+    pub(crate) fn at_or_piped(path: &Path) -> Self {
+        Self { is_standard_input: path == "-", ..Self::at(path) }
     }
 
     /// A file in this folder or archive.
@@ -114,6 +120,7 @@ impl TableFile {
             path: container.join(path_from_bytes(name)),
             member: location.position().map(|position| (container.to_owned(), position)),
             partition_depth: 0,
+            is_standard_input: false,
         }
     }
 
@@ -185,10 +192,14 @@ impl TableFile {
             ));
         }
 
-        if !file.exists() {
+        let bytes = if file.exists() {
+            read_file(file, MAX_TEXT)?
+        } else if self.is_standard_input {
+            read_all(io::stdin().lock(), file, 0, MAX_TEXT)?
+        } else {
             return Err(DataError::Absent { path: file.clone() });
-        }
-        let bytes = read_file(file, MAX_TEXT)?.ok_or_else(|| too_much_text(file))?;
+        };
+        let bytes = bytes.ok_or_else(|| too_much_text(file))?;
         let length = bytes.len() as u64;
         Ok((bytes, length))
     }
