@@ -34,8 +34,7 @@ jobs:
     runs-on: ${{ matrix.os }}
     steps:
       - uses: actions/checkout@v5
-      - run: pipx run maturin==1.17.3 build --out ../../packages
-        working-directory: docs/install
+      - run: pipx run maturin==1.17.3 build --profile dist --out packages
       - uses: actions/upload-artifact@v5
         with:
           name: ${{ matrix.os }}
@@ -59,7 +58,7 @@ jobs:
           merge-multiple: true
       - name: The wheel
         run: |
-          python -m pip install --no-index --find-links packages ffp2p
+          python -m pip install --no-index --no-deps --find-links packages ffp2p
           python tests/systems/installed.py ffp2p
       - name: The .deb and the archive
         if: runner.os == 'Linux'

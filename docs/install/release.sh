@@ -90,7 +90,7 @@ for target in "${targets[@]}"; do
     cp -r "$output/ffp2p$ending" README.md CHANGELOG.md LICENSE-APACHE LICENSE-MIT docs "$work/$name"
     cp "$output/ffp2p$ending" "$folder/$name$ending"
     archive "$name"
-    (cd docs/install && maturin build "${build[@]}" "${tags[@]}" --out "$work/packages")
+    maturin build "${build[@]}" "${tags[@]}" --out "$work/packages"
 done
 
 cd "$work/packages"

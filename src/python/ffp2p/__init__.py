@@ -1,0 +1,20 @@
+"""Neural networks for tables, texts and photos, trained on one machine or on all that run `ffp2p join`.
+
+The estimators follow scikit-learn. They start the program `ffp2p`, and hold no training logic.
+"""
+
+from ._errors import DataError, DivergedError, Ffp2pError, Ffp2pWarning, NetworkError, SettingsError, StoppedError
+from ._estimators import Classifier, Regressor, load
+
+__all__ = [
+    "Classifier",
+    "DataError",
+    "DivergedError",
+    "Ffp2pError",
+    "Ffp2pWarning",
+    "NetworkError",
+    "Regressor",
+    "SettingsError",
+    "StoppedError",
+    "load",
+]

@@ -1,0 +1,324 @@
+"""What `Classifier` and `Regressor` share: settings, training, and asking the model."""
+
+import os
+import sys
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any, Self
+
+import numpy as np
+import pandas as pd
+import pyarrow as pa
+from numpy.typing import NDArray
+from sklearn.base import BaseEstimator
+from sklearn.utils.validation import check_is_fitted
+
+from . import _model_file
+from ._errors import DataError, Ffp2pError, SettingsError, warn
+from ._program import Event, flags, run, spelt
+from ._samples import Samples, distinct, is_path, is_polars
+from ._secret import VARIABLE, Secret, hidden
+from ._watcher import Watcher
+
+# These flags belong to the calls themselves.
+RESERVED = ("data", "out", "json", "dry_run", "vary", "alone")
+
+
+@contextmanager
+def _scratch() -> Iterator[Path]:
+    with TemporaryDirectory(prefix="ffp2p-") as folder:
+        yield Path(folder)
+
+
+class Estimator(BaseEstimator):  # type: ignore[misc]
+    _task: str
+
+    def __init__(
+        self,
+        *,
+        share: bool = False,
+        secret: str | None = None,
+        random_state: Any = None,
+        n_jobs: int | None = None,
+        verbose: bool | None = None,
+        callback: Callable[[Event], object] | None = None,
+        **settings: Any,
+    ) -> None:
+        """`settings` are the program's flags, such as `epochs=20`, `tune=True` or `time="5m"`.
+
+        With `share`, the machines that run `ffp2p join` help, and get the data; `secret` admits only those that have it.
+        `n_jobs` limits the threads. `verbose` turns the line of progress on or off. `callback` gets each event.
+        """
+        self.share = share
+        self.secret = secret
+        self.random_state = random_state
+        self.n_jobs = n_jobs
+        self.verbose = verbose
+        self.callback = callback
+        self._settings = settings
+
+    def __setattr__(self, name: str, value: object) -> None:
+        if name in self.__dict__.get("_settings", ()):
+            self._settings = {**self._settings, name: value}
+        else:
+            super().__setattr__(name, hidden(value) if name == "secret" else value)
+
+    def __getattr__(self, name: str) -> Any:
+        if name in self.__dict__.get("_settings", ()):
+            return self._settings[name]
+        raise AttributeError(f"{type(self).__name__!r} object has no attribute {name!r}")
+
+    def get_params(self, deep: bool = True) -> dict[str, Any]:
+        return {**super().get_params(deep), **self._settings}
+
+    def set_params(self, **params: Any) -> Self:
+        named = self._get_param_names()
+        self._settings = {**self._settings, **{name: value for name, value in params.items() if name not in named}}
+        for name, value in params.items():
+            setattr(self, name, value)
+        return self
+
+    def __sklearn_tags__(self) -> Any:
+        tags = super().__sklearn_tags__()
+        tags.input_tags.allow_nan = tags.input_tags.sparse = tags.input_tags.string = True
+        return tags
+
+    def fit(self, X: Any, y: Any = None) -> Self:
+        """Trains on an array, a frame, texts or the paths of photos, with `y`. A file or a folder brings its own labels."""
+        self._train(X, y, None)
+        return self
+
+    def sweep(self, X: Any, y: Any = None, **vary: Any) -> pd.DataFrame:
+        """Trains each combination, as in `lr=[0.001, 0.003], seed=range(3)`, and keeps the best model.
+
+        Returns a row for each run, the best first. `validation` has chosen the winner, so only `test` is its fair score.
+        """
+        if "random_state" in vary:
+            vary["seed"] = vary.pop("random_state")
+        vary = {name: list(values) if pd.api.types.is_list_like(values) else [values] for name, values in vary.items()}
+        comparison = self._train(X, y, vary).latest["comparison"]
+
+        runs = {own["run"]: own for own in comparison["runs"]}
+        rows = []
+        for group in comparison["groups"]:
+            for own in (runs[run_id] for run_id in group["runs"]):
+                settings = {name: _typed(own["settings"].get(name.replace("_", "-")), vary[name]) for name in vary}
+                results = {name: own[name] for name in ("validation", "test", "state", "reason", "run", "model")}
+                rows.append({**settings, "within_noise": group["within_noise"], **results})
+        return pd.DataFrame(rows)
+
+    def embed(self, X: Any, layer: int | None = None, **options: Any) -> NDArray[np.float32]:
+        """The outputs of a layer, by default the last. Layers count from 0."""
+        return self._ask(X, "embeddings", {"layer": layer, **options})[0]
+
+    def save(self, path: str | os.PathLike[str]) -> None:
+        """Writes the model in the format of the ending: `.safetensors` for `load` and the program, `.onnx`, `.npz` or `.html`."""
+        check_is_fitted(self)
+        path = Path(path).expanduser().absolute()
+        with _scratch() as folder:
+            run("export", str(self._write_model(folder)), f"--out={path}")
+        if path.suffix.lower() not in (".onnx", ".npz", ".html", ".htm"):
+            with TemporaryDirectory(prefix=".ffp2p-", dir=path.resolve().parent) as beside:
+                whole = Path(beside, "model")
+                whole.write_bytes(_model_file.with_extras(self._model, self._extras()))
+                whole.replace(path.resolve())
+
+    def _encode_target(self, y: Any, name: str, taken: list[str]) -> tuple[Any, dict[str, pa.Array], dict[str, Any]]:
+        """What `_adopt` needs of `y`, its columns, and the settings that describe them."""
+        raise NotImplementedError
+
+    def _extras(self) -> dict[str, Any]:
+        return {"columns": self._columns, "feature_names": list(getattr(self, "feature_names_in_", []))}
+
+    def _secret(self) -> str | None:
+        secret: object = self.secret
+        if isinstance(secret, Secret):
+            return secret.reveal()
+        if secret is not None:
+            raise SettingsError("`secret` must be a string")
+        return None
+
+    def _threads(self) -> int | None:
+        """Negative numbers count back from all cores, as in scikit-learn."""
+        if self.n_jobs is None or self.n_jobs >= 0:
+            return self.n_jobs
+        return max(1, (os.cpu_count() or 1) + 1 + self.n_jobs)
+
+    def _given(self) -> dict[str, Any]:
+        given = {name.replace("-", "_"): value for name, value in self._settings.items() if value is not None}
+        if reserved := [name for name in RESERVED if name in given]:
+            raise SettingsError(f"`{reserved[0]}` is no setting here; give the data to `fit`, and a file to `save`")
+        seed = self.random_state
+        if isinstance(seed, np.random.RandomState):
+            seed = seed.randint(2**31)
+        return {"seed": seed, "threads": self._threads(), "task": self._task, **given}
+
+    def _write_samples(self, X: Any, y: Any, folder: Path) -> tuple[Samples, Any, dict[str, Any]]:
+        """The samples, what `_adopt` needs of `y`, and the settings that name the files."""
+        if y is None:
+            raise DataError(f"{type(self).__name__} requires y to be passed, but the target y is None")
+        samples = Samples(X)
+        name = getattr(y, "name", None)
+        [name] = distinct([name if isinstance(name, str) and name else "target"], samples.names)
+        if samples.count < 2:
+            raise DataError(f"X has {samples.count} samples, and 1 sample is too few; add more")
+        target, columns, settings = self._encode_target(y, name, samples.names)
+        if (count := len(next(iter(columns.values())))) != samples.count:
+            raise DataError(f"X has {samples.count} samples, and y has {count}; give one label for each")
+
+        kind = "csv" if samples.photos is None else "folder"
+        if samples.photos is not None:
+            settings["labels"] = "list"
+        return samples, target, {**settings, "data": f"{kind}:{samples.write(folder, columns)}"}
+
+    def _train(self, X: Any, y: Any, vary: Mapping[str, list[Any]] | None) -> Watcher:
+        settings = self._given()
+        secret = self._secret() if self.share else None
+        samples = target = None
+        watcher = Watcher(self.verbose, self.callback)
+        with _scratch() as folder:
+            if not is_path(X):
+                samples, target, named = self._write_samples(X, y, folder)
+                # scikit-learn's users split the samples themselves. A sweep has to compare its runs.
+                defaults = {"test_share": 0} if vary is None else {}
+                settings = {**defaults, **samples.with_names(settings), **named}
+            elif y is None:
+                settings["data"] = os.path.expanduser(X)
+            else:
+                raise DataError("a file or a folder brings its own labels; leave y out, and set `target` if need be")
+
+            if vary is None:
+                command = ["join", "--exit-when-done"] if self.share else ["train"]
+            else:
+                command = ["sweep", *([] if self.share else ["--alone"]), *_vary_flags(vary, samples)]
+                settings = {name: value for name, value in settings.items() if name not in vary}
+            if self.share and (secret or os.environ.get(VARIABLE) or "allow" in settings):
+                who = "are in the allow list" if "allow" in settings else "have the secret"
+                watcher.tell(f"only the machines that {who} can join this run, and they get its data")
+
+            model = folder / "model.safetensors"
+            try:
+                run(*command, *flags(settings), f"--out={model}", on_event=watcher.take, secret=secret)
+            except DataError as error:
+                raise DataError(samples.explain(str(error), folder) if samples else str(error)) from None
+            finally:
+                watcher.end_line()
+            self._adopt(model, target)
+
+        if samples is not None:
+            self._set_columns(samples.names if samples.photos is None else [], samples.columns or [])
+        self.notes_ = watcher.notes
+        self.history_ = watcher.history(self._facts["epochs"]) if vary is None else _curve(watcher.latest["comparison"])
+        # A search fits hundreds of models. A run that was complete before is somebody's own, and stays.
+        if samples is not None and command == ["train"] and "chapter" in watcher.latest and "store" not in settings:
+            with suppress(Ffp2pError):
+                run("runs", "rm", self.run_id_)
+        if samples is not None:
+            _warn_of_unread(samples, self._facts, settings)
+        return watcher
+
+    def _adopt(self, model: Path, target: Any) -> None:
+        """Becomes this model, or fails and stays as it is."""
+        raise NotImplementedError
+
+    def _keep(self, model: Path, facts: Event) -> None:
+        self._facts = facts
+        self._model = model.read_bytes()
+        self.model_hash_: str = self._facts["model"]
+        self.run_id_: str = self._facts["run"]
+        inputs = self._facts.get("inputs", [])
+        self._set_columns(inputs, inputs)
+
+    def _set_columns(self, names: list[str], users_names: list[Any]) -> None:
+        self._columns = names
+        for attribute in ("n_features_in_", "feature_names_in_"):
+            self.__dict__.pop(attribute, None)
+        if names:
+            self.n_features_in_ = len(names)
+        if users_names and all(isinstance(name, str) for name in users_names):
+            self.feature_names_in_ = np.array(users_names, dtype=object)
+
+    def _write_model(self, folder: Path) -> Path:
+        (folder / "model.safetensors").write_bytes(self._model)
+        return folder / "model.safetensors"
+
+    def _write_questions(self, samples: Samples, folder: Path) -> Path:
+        if not self._columns:
+            if samples.photos is None:
+                raise DataError("this model has learnt from photos; give their paths, or a folder")
+            return samples.write(folder, {})
+
+        names = samples.names
+        if samples.columns is None or (self._columns[0] == "x0" and "x0" not in names):
+            if len(names) != len(self._columns):
+                expected = f"{type(self).__name__} is expecting {len(self._columns)} features as input"
+                raise DataError(f"X has {len(names)} features, but {expected}")
+            names = self._columns
+        # A row without any value would get no answer.
+        [filler] = distinct(["ffp2p filler"], names)
+        return samples.write(folder, {filler: pa.repeat(True, samples.count)}, names)
+
+    def _ask(self, X: Any, flag: str, options: Mapping[str, Any]) -> tuple[NDArray[Any], Any]:
+        """The array that this flag of `predict` writes, and the index of its rows."""
+        check_is_fitted(self)
+        samples = None if is_path(X) else Samples(X, wants_photos=not self._columns)
+        files: list[str] = []
+        failures: list[str] = []
+
+        def take(event: Event) -> None:
+            if event.get("event") == "warning":
+                warn(event["message"])
+            elif "error" in event:
+                failures.append(event["error"])
+            elif "file" in event:
+                files.append(event["file"])
+
+        with _scratch() as folder:
+            source = Path(X).expanduser().absolute() if samples is None else self._write_questions(samples, folder)
+            settings = {"threads": self._threads(), "date_order": self._settings.get("date_order"), **options}
+            settings |= {"outputs": folder / "outputs.npy", flag: folder / f"{flag}.npy"}
+            secret = self._secret() if options.get("share_photos") or options.get("share_texts") else None
+            try:
+                run("predict", str(self._write_model(folder)), str(source), *flags(settings), on_event=take, secret=secret)
+            except SettingsError:
+                if not failures:
+                    raise
+                raise DataError(failures[0] if samples is None else samples.explain(failures[0], folder)) from None
+            array = np.load(folder / f"{flag}.npy")
+        return array, samples.index if samples else files or None
+
+    def _frame(self, X: Any, columns: Mapping[Any, Any], index: Any) -> Any:
+        frame = pd.DataFrame(dict(columns))
+        if is_polars(X):
+            return sys.modules["polars"].from_pandas(frame)
+        return frame if index is None else frame.set_axis(index)
+
+
+def _warn_of_unread(samples: Samples, facts: Event, settings: Mapping[str, Any]) -> None:
+    declared = [name for setting in ("ignore", "group_by", "time_column") for name in settings.get(setting, [])]
+    if unread := samples.unread([*facts.get("inputs", []), *declared]):
+        warn(f"the model does not read {', '.join(unread)}; `notes_` says why, and `ignore` silences this")
+
+
+def _vary_flags(vary: Mapping[str, list[Any]], samples: Samples | None) -> Iterator[str]:
+    for name, values in vary.items():
+        if not values:
+            raise SettingsError(f"`{name}` has no value; give it at least one")
+        for value in values:
+            yield f"--vary={name}={','.join(spelt(samples.with_names({name: value})[name] if samples else value))}"
+
+
+def _typed(text: str | None, values: list[Any]) -> Any:
+    """The one of the user's values that the program spells so."""
+    for value in values:
+        with suppress(TypeError, ValueError):
+            if ",".join(spelt(value)) == text or np.float32(value) == np.float32(text):
+                return value
+    return values[0] if len(values) == 1 else text
+
+
+def _curve(comparison: Event) -> pd.DataFrame:
+    [best] = [own for own in comparison["runs"] if own["run"] == comparison["best"]]
+    return pd.DataFrame(best["curve"], columns=["epoch", comparison["metric"]]).set_index("epoch")

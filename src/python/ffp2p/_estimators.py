@@ -1,0 +1,119 @@
+"""The two estimators, and loading one."""
+
+import os
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pandas as pd
+import pyarrow as pa
+from numpy.typing import NDArray
+from sklearn.base import ClassifierMixin, RegressorMixin
+from sklearn.utils import check_array, column_or_1d
+
+from . import _model_file
+from ._base import Estimator
+from ._errors import DataError, SettingsError
+from ._labels import Labels, as_array, encode
+from ._program import last_event
+
+
+class Classifier(ClassifierMixin, Estimator):  # type: ignore[misc]
+    """Predicts a class, or several labels if `y` is a matrix of 0 and 1 or holds lists. `__init__` has the settings."""
+
+    _task = "classification"
+
+    def __sklearn_tags__(self) -> Any:
+        tags = super().__sklearn_tags__()
+        tags.classifier_tags.multi_label = True
+        return tags
+
+    def predict(self, X: Any, **options: Any) -> NDArray[Any]:
+        """The answers in the form of `y`. `options` are flags of `ffp2p predict`, such as `fast=True`."""
+        probabilities = self.predict_proba(X, **options)
+        if np.isnan(probabilities).any():
+            raise DataError("a row of the file has no answer; `predict_frame` shows which")
+        return self._labels.decode(probabilities, self._facts.get("threshold", 0))
+
+    def predict_proba(self, X: Any, **options: Any) -> NDArray[np.float64]:
+        """A column for each of `classes_`."""
+        outputs, _ = self._ask(X, "outputs", options)
+        return outputs[:, self._places]
+
+    def predict_frame(self, X: Any, **options: Any) -> Any:
+        """`prediction` and `confidence`, with the index of `X`. Several labels each get `confidence_LABEL`."""
+        outputs, index = self._ask(X, "outputs", options)
+        probabilities = outputs[:, self._places]
+        labels = self._labels
+        threshold = self._facts.get("threshold", 0)
+        if labels.form == "class":
+            dtype = labels.dtype if isinstance(labels.dtype, pd.api.extensions.ExtensionDtype) else None
+            answers = pd.Series(labels.decode(probabilities, threshold), dtype=dtype)
+            confidences = {"confidence": probabilities.max(axis=1)}
+        else:
+            answers = pd.Series(labels.lists(probabilities >= threshold))
+            confidences = {f"confidence_{it}": probabilities[:, at] for at, it in enumerate(labels.classes)}
+        return self._frame(X, {"prediction": answers.mask(np.isnan(outputs[:, 0])), **confidences}, index)
+
+    def _encode_target(self, y: Any, name: str, taken: list[str]) -> tuple[Any, dict[str, pa.Array], dict[str, Any]]:
+        labels, columns = encode(y, name, taken)
+        if labels.form == "class":
+            # Without `classes`, -1 beside 0 and 1 would mean "no label".
+            return labels, columns, {"target": name, "classes": len(labels.classes)}
+        return labels, columns, {"task": "multilabel", "target": list(columns)}
+
+    def _adopt(self, model: Path, target: Any) -> None:
+        facts = last_event("inspect", str(model))
+        if facts["task"] == "regression":
+            raise SettingsError("a Classifier cannot predict a number; use a Regressor")
+        labels = target or Labels.from_names(facts["classes"], facts["task"] == "multilabel")
+        self._places = labels.places(facts["classes"])
+        self._labels: Labels = labels
+        self.classes_ = labels.classes
+        self._keep(model, facts)
+
+    def _extras(self) -> dict[str, Any]:
+        labels = {"classes": self.classes_.tolist(), "names": self._labels.names, "form": self._labels.form}
+        return {**super()._extras(), "labels": labels}
+
+
+class Regressor(RegressorMixin, Estimator):  # type: ignore[misc]
+    """Predicts a number, and an interval around it. `__init__` has the settings."""
+
+    _task = "regression"
+
+    def predict(self, X: Any, **options: Any) -> NDArray[np.float64]:
+        """`options` are flags of `ffp2p predict`, such as `fast=True`."""
+        return self._ask(X, "outputs", options)[0][:, 0].copy()
+
+    def predict_interval(self, X: Any, **options: Any) -> Any:
+        """`low` and `high` of a 90 % prediction interval, with the index of `X`. They are NaN after too few samples."""
+        outputs, index = self._ask(X, "outputs", options)
+        return self._frame(X, {"low": outputs[:, 1], "high": outputs[:, 2]}, index)
+
+    def predict_frame(self, X: Any, **options: Any) -> Any:
+        """`prediction`, `low` and `high`, with the index of `X`."""
+        outputs, index = self._ask(X, "outputs", options)
+        return self._frame(X, dict(zip(("prediction", "low", "high"), outputs.T, strict=True)), index)
+
+    def _encode_target(self, y: Any, name: str, taken: list[str]) -> tuple[Any, dict[str, pa.Array], dict[str, Any]]:
+        numbers = column_or_1d(check_array(y, ensure_2d=False, input_name="y"), warn=True)
+        return None, {name: pa.array(numbers.astype(int) if numbers.dtype == bool else numbers)}, {"target": name}
+
+    def _adopt(self, model: Path, target: Any) -> None:
+        facts = last_event("inspect", str(model))
+        if facts["task"] != "regression":
+            raise SettingsError("a Regressor predicts a number; use a Classifier")
+        self._keep(model, facts)
+
+
+def load(path: str | os.PathLike[str]) -> Classifier | Regressor:
+    """The estimator for a `.safetensors` file of `save` or of the program."""
+    path = Path(path).expanduser().absolute()
+    model = Regressor() if last_event("inspect", str(path))["task"] == "regression" else Classifier()
+    extras = _model_file.extras(path.read_bytes())
+    saved = extras.get("labels")
+    model._adopt(path, saved and Labels(as_array(saved["classes"]), saved["names"], saved["form"], int))
+    if extras:
+        model._set_columns(extras["columns"], extras["feature_names"])
+    return model

@@ -1,0 +1,139 @@
+"""The user's labels, their names in the program, and the way back."""
+
+import re
+from dataclasses import dataclass
+from typing import Any, Literal
+
+import numpy as np
+import pandas as pd
+import pyarrow as pa
+from numpy.typing import NDArray
+from scipy import sparse
+from sklearn.utils import column_or_1d
+from sklearn.utils.multiclass import check_classification_targets
+
+from ._errors import DataError
+from ._samples import distinct, is_polars
+
+NUMBER = re.compile(r"[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?")
+
+
+def _key(name: str) -> object:
+    """The program takes `1` and `1.0` for one class."""
+    return float(name) if NUMBER.fullmatch(name) else name
+
+
+def as_array(labels: list[Any]) -> NDArray[Any]:
+    """An array that changes no label, as NumPy would do with mixed types."""
+    if {type(label) for label in labels} in ({int}, {float}, {bool}):
+        return np.array(labels)
+    return np.fromiter(labels, dtype=object, count=len(labels))
+
+
+def _sorted(labels: list[Any]) -> list[Any]:
+    try:
+        return sorted(labels)
+    except TypeError:
+        return sorted(labels, key=str)
+
+
+def _names(labels: NDArray[Any]) -> list[str]:
+    """The labels as they are spelt, so that the command trains the same model. If it would misread any, all get a number."""
+    names = [str(label) for label in labels]
+    are_plain = all(name and name == name.strip() and name.isprintable() and name[0] not in "#[" for name in names)
+    if are_plain and len({_key(name) for name in names}) == len(names):
+        return names
+    return [f"class {at:04} {re.sub(r'[^a-zA-Z0-9]+', ' ', name)}".strip() for at, name in enumerate(names)]
+
+
+@dataclass
+class Labels:
+    classes: NDArray[Any]
+    # The program's name of each class.
+    names: list[str]
+    # One class for each sample, a matrix of 0 and 1, or a list of labels for each sample.
+    form: Literal["class", "matrix", "lists"] = "class"
+    dtype: Any = None
+
+    @classmethod
+    def from_names(cls, names: list[str], is_multilabel: bool) -> "Labels":
+        """For a model that was trained on files."""
+        are_whole = all(re.fullmatch(r"0|-?[1-9][0-9]{0,17}", name) for name in names)
+        classes = as_array([int(name) for name in names] if are_whole else names)
+        return cls(classes, names, "lists" if is_multilabel else "class")
+
+    def places(self, found: list[str]) -> list[int]:
+        """Where each class is among the model's."""
+        places = {_key(name): at for at, name in enumerate(found)} | {name: at for at, name in enumerate(found)}
+        lost = [name for name in self.names if name not in places and _key(name) not in places]
+        if lost:
+            raise DataError(f"no sample of the class `{lost[0]}` could be used; check its samples, or leave them out")
+        return [places[name if name in places else _key(name)] for name in self.names]
+
+    def decode(self, probabilities: NDArray[np.float64], threshold: float) -> NDArray[Any]:
+        if self.form == "class":
+            return self.classes[probabilities.argmax(axis=1)]
+        are_present = probabilities >= threshold
+        return are_present.astype(self.dtype) if self.form == "matrix" else self.lists(are_present)
+
+    def lists(self, are_present: NDArray[np.bool_]) -> NDArray[np.object_]:
+        return np.fromiter((self.classes[row].tolist() for row in are_present), dtype=object, count=len(are_present))
+
+
+def encode(y: Any, name: str, taken: list[str]) -> tuple[Labels, dict[str, pa.Array]]:
+    """The labels of `y`, and their columns for the program. A single one has this `name`; none has a `taken` one."""
+    if is_polars(y):
+        y = y.to_pandas()
+    if sparse.issparse(y):
+        y = y.toarray()
+    if isinstance(y, list | tuple) and not _is_matrix(y):
+        y = pd.Series(as_array(list(y)))
+    if not isinstance(y, pd.Series | pd.DataFrame):
+        y = np.asarray(y)
+
+    if y.ndim == 2 and y.shape[1] > 1:
+        return _encode_matrix(pd.DataFrame(y), taken)
+    if not isinstance(y, pd.Series):
+        y = column_or_1d(y, warn=True)
+    if y.dtype == object and len(y) and isinstance(next(iter(y)), list | set | frozenset | np.ndarray):
+        return _encode_lists(y, name)
+
+    codes, found = pd.factorize(y)
+    if (codes < 0).any():
+        raise DataError("y contains NaN or None; leave out the samples without a label")
+    if y.dtype.kind == "f":
+        check_classification_targets(np.asarray(found, dtype=float))
+    seen = np.asarray(found, dtype=object if found.dtype.kind in "OM" and isinstance(y, pd.Series) else None)
+    rank = {label: at for at, label in enumerate(_sorted(list(seen)))}
+    ranks = np.array([rank[label] for label in seen], dtype=np.int32)
+    classes = seen[np.argsort(ranks)]
+    if len(classes) < 2:
+        raise DataError("y has only one class; add samples of another")
+
+    labels = Labels(classes, _names(classes), dtype=y.dtype)
+    return labels, {name: pa.DictionaryArray.from_arrays(ranks[codes], labels.names)}
+
+
+def _is_matrix(rows: Any) -> bool:
+    if not all(isinstance(row, list | np.ndarray) for row in rows) or len({len(row) for row in rows}) != 1:
+        return False
+    return len(rows[0]) == 1 or all(value in (0, 1) for row in rows for value in row)
+
+
+def _encode_matrix(y: pd.DataFrame, taken: list[str]) -> tuple[Labels, dict[str, pa.Array]]:
+    if not y.isin([0, 1]).all(axis=None):
+        raise DataError("Unknown label type: several columns of y may hold only 0 and 1; train a model for each")
+    names = distinct((it if isinstance(it, str) else f"label {it}" for it in y.columns), taken)
+    matrix = y.to_numpy()
+    columns = {name: pa.array(matrix[:, at].astype(np.int8)) for at, name in enumerate(names)}
+    return Labels(as_array(y.columns.tolist()), names, "matrix", matrix.dtype), columns
+
+
+def _encode_lists(y: Any, name: str) -> tuple[Labels, dict[str, pa.Array]]:
+    if not all(pd.api.types.is_list_like(row) for row in y):
+        raise DataError("y mixes lists with other values; give each sample a list of labels, which may be empty")
+    rows = [row.tolist() if isinstance(row, np.ndarray) else row for row in y]
+    classes = as_array(_sorted(list({label for row in rows for label in row})))
+    labels = Labels(classes, _names(classes), "lists")
+    by_label = dict(zip(classes.tolist(), labels.names, strict=True))
+    return labels, {name: pa.array([[by_label[label] for label in row] for row in rows], pa.list_(pa.string()))}

@@ -1,0 +1,179 @@
+"""What goes into an estimator, and what comes back."""
+
+import datetime
+import shutil
+from pathlib import Path
+
+import numpy as np
+import onnxruntime
+import pandas as pd
+import polars as pl
+import pytest
+from PIL import Image
+
+import ffp2p
+
+pytestmark = pytest.mark.filterwarnings("ignore::ffp2p.Ffp2pWarning")
+ENCODERS = Path(__file__).parents[1] / "encoders"
+
+
+def clusters(count, rows=90):
+    codes = np.arange(rows) % count
+    return np.random.default_rng(2).normal(size=(rows, count)) + 30 * np.eye(count)[codes], codes
+
+
+def test_a_frame_gives_the_model_and_the_answers_of_the_command(houses, command, trained):
+    X = houses.drop(columns="price")
+    model = ffp2p.Regressor().fit(X, houses.price)
+    houses.to_parquet("houses.parquet")
+    assert model.model_hash_ == trained("houses.parquet --target price --test-share 0 --out model")
+    assert ffp2p.Regressor().fit(pl.from_pandas(X), pl.from_pandas(houses.price)).score(X, houses.price) > 0.95
+
+    answers = model.predict_frame(houses.iloc[:, ::-1])
+    assert answers.index.equals(houses.index) and model.score(X, houses.price) > 0.95
+    assert answers.prediction.tolist() == [row["value"] for row in command("predict model houses.parquet --json")]
+    assert model.predict_interval(X).equals(answers[["low", "high"]]) and (answers.low < answers.high).all()
+    assert model.predict_frame(pl.from_pandas(X))["prediction"].to_list() == answers.prediction.tolist()
+    assert list(model.history_.columns) == ["loss_0", "loss_1"] and model.history_.index[0] == 1
+    assert model.embed(X, layer=0).shape == (300, 128)
+
+
+@pytest.mark.parametrize("labels", [["<=50K", ">50K"], [1.0, 2.0, 10.0], [True, False], [-1, 1]])
+def test_classes_give_the_model_of_the_command(labels, trained):
+    X, codes = clusters(len(labels))
+    frame = pd.DataFrame(X).add_prefix("f").assign(kind=[labels[code] for code in codes])
+    frame.to_parquet("t.parquet")
+    model = ffp2p.Classifier(epochs=3, random_state=7).fit(frame.drop(columns="kind"), frame.kind)
+    assert model.model_hash_ == trained("t.parquet --test-share 0 --epochs 3 --seed 7")
+
+
+@pytest.mark.parametrize(
+    "labels",
+    [
+        ["", " ", "a ", "a"],
+        ["1", "1.0", "01", "#N/A"],
+        ["NA", "None", "?", "null", "nan"],
+        ["Cat", "cat", "=1+1", "猫", 'a,"b";c|d'],
+        ["two\nlines", "['x']"],
+        [-1, 0, 1, -999],
+        [2**70, 3],
+        [1, "1", None.__class__],
+        [(1, 2), (3, 4)],
+        [datetime.date(2024, 1, 1), datetime.date(2020, 5, 5)],
+        [pd.Timestamp("2024-01-01", tz="UTC"), pd.Timestamp("2020-05-05", tz="UTC")],
+        list(range(100, 2600, 100)),
+    ],
+    ids=repr,
+)
+def test_labels_come_back_as_they_went_in(labels):
+    X, codes = clusters(len(labels), 20 * len(labels))
+    y = [labels[code] for code in codes]
+    for given in (y, pd.Series(y)):
+        model = ffp2p.Classifier(epochs=30).fit(X, given)
+        assert model.predict(X).tolist() == y
+        assert model.classes_[model.predict_proba(X).argmax(axis=1)].tolist() == y
+
+
+def test_a_declared_type_of_label_survives():
+    X, codes = clusters(2)
+    y = pd.Series(pd.Categorical.from_codes(codes, ["small", "large", "unused"], ordered=True))
+    answers = ffp2p.Classifier(epochs=10).fit(X, y).predict_frame(X)
+    assert answers.prediction.equals(y) and answers.confidence.min() > 0.5
+
+
+def test_columns_may_have_any_names():
+    X, codes = clusters(8, 160)
+    names = [0, "0", ("a", 1), " a ", "a", "", "target", "__index_level_0__"]
+    frame = pd.DataFrame(X, columns=names)
+    model = ffp2p.Classifier(epochs=10).fit(frame, codes)
+    assert model.score(frame, codes) == model.score(X, codes) == 1
+
+    blind = ffp2p.Classifier(epochs=10, ignore=[("a", 1), 3]).fit(frame, codes)
+    changed = X.copy()
+    changed[:, 2:4] = 0
+    assert np.array_equal(blind.predict_proba(X), blind.predict_proba(changed))
+
+
+def test_bins_are_categories():
+    X, codes = clusters(2)
+    frame = pd.DataFrame({"bin": pd.cut(X[:, 0], 4)})
+    assert ffp2p.Classifier(epochs=30).fit(frame, codes).score(frame, codes) == 1
+
+
+def test_a_row_without_values_gets_an_answer():
+    X, codes = clusters(2)
+    model = ffp2p.Classifier(epochs=3).fit(X, codes)
+    assert model.predict_proba(np.full((2, 2), np.nan)).sum() == pytest.approx(2)
+
+
+def test_several_labels_keep_their_form():
+    X, codes = clusters(3)
+    frame = pd.DataFrame({"a, b": codes == 0, 7: codes < 2, "never": False})
+    model = ffp2p.Classifier(epochs=30).fit(X, frame)
+    assert model.classes_.tolist() == ["a, b", 7, "never"]
+    assert model.predict(X).dtype == bool and np.array_equal(model.predict(X), frame)
+
+    lists = [[[], ["x;y"], ["x;y", "z"]][code] for code in codes]
+    model = ffp2p.Classifier(epochs=30).fit(X, lists)
+    assert model.predict(X).tolist() == model.predict_frame(X).prediction.tolist() == lists
+
+
+def test_a_saved_model_serves_python_the_program_and_onnx(command):
+    X, codes = clusters(3)
+    frame = pd.DataFrame(X, columns=["a", "b", "c"]).assign(constant=1)
+    y = np.array(["", "1", "1.0"])[codes]
+    model = ffp2p.Classifier(epochs=10).fit(frame, y)
+    model.save("model.safetensors")
+    loaded = ffp2p.load("model.safetensors")
+    assert loaded.predict(frame.to_numpy()).tolist() == y.tolist()
+    assert loaded.feature_names_in_.tolist() == list(frame.columns)
+    assert command("inspect model.safetensors --json")[0]["model"] == model.model_hash_
+
+    model.save("model.onnx")
+    [_, probabilities] = onnxruntime.InferenceSession("model.onnx").run(None, {"row": X})
+    assert np.allclose(probabilities, model.predict_proba(frame), atol=1e-3)
+
+
+def test_photos_come_as_a_folder_or_as_paths(trained):
+    draw = np.random.default_rng(3)
+    paths = [Path("pets", ["cat", "dog"][at % 2], f"{at}.png") for at in range(40)]
+    for at, path in enumerate(paths):
+        path.parent.mkdir(parents=True, exist_ok=True)
+        Image.fromarray(draw.integers(0, 120, (12, 12, 3), np.uint8) * np.uint8([2 - at % 2, 1, 1 + at % 2])).save(path)
+    y = [path.parent.name for path in paths]
+    settings = {"features": "none", "objective": "softmax", "layers": [432, 16], "epochs": 20, "batch_size": 8}
+
+    model = ffp2p.Classifier(**settings).fit("pets")
+    flags = "pets --features none --objective softmax --layers 432,16 --epochs 20 --batch-size 8"
+    assert model.model_hash_ == trained(flags)
+    assert model.predict(paths).tolist() == y and model.history_.accuracy.iloc[-1] == 1
+    assert ffp2p.Classifier(**settings).fit("pets").history_.equals(model.history_)
+    answers = model.predict_frame("pets")
+    assert [Path(file).parent.name for file in answers.index] == answers.prediction.tolist()
+
+    names = pd.Series(map(str, paths))
+    assert ffp2p.Classifier(**settings).fit(names, y).predict(names).tolist() == y
+    assert ffp2p.Regressor(**settings).fit(paths, np.arange(40) % 2 * 9.5).score(paths, np.arange(40) % 2 * 9.5) > 0.8
+    paths[3].write_text("no photo")
+    with pytest.raises(ffp2p.DataError, match="3.png"):
+        model.predict(paths)
+
+
+def test_texts_are_learnt():
+    shutil.copytree(ENCODERS / "tiny-bert", "bert")
+    draw = np.random.default_rng(4)
+    letters = [list("abcdefgh"), list("mnoprstu")]
+    texts = [" ".join(map("".join, draw.choice(letters[at % 2], (6, 4)))) for at in range(120)]
+    y = np.arange(120) % 2
+    assert ffp2p.Classifier(features="bert", text=0).fit(texts, y).score(texts, y) > 0.9
+
+
+def test_a_sweep_returns_its_runs_and_keeps_the_best(houses):
+    X = houses.drop(columns="price")
+    model = ffp2p.Regressor(epochs=10, test_share=0.3, random_state=9)
+    runs = model.sweep(X, houses.price, head_lr=[1e-7, 0.003], seed=range(2))
+    assert runs.head_lr.tolist() == [0.003, 0.003, 1e-7, 1e-7] and set(runs.seed) == {0, 1}
+    assert runs.model[0] == model.model_hash_ and runs.validation[0] > runs.validation[3]
+    alone = ffp2p.Regressor(epochs=10, test_share=0.3, head_lr=0.003, seed=runs.seed[0]).fit(X, houses.price)
+    assert alone.model_hash_ == model.model_hash_
+    assert model.history_.r2.iloc[-1] == pytest.approx(alone.history_.r2.iloc[-1], abs=1e-6)
