@@ -82,9 +82,8 @@ def follow_readme(program, folder):
     blocks = re.findall(r"```sh\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
     lines = [line.split("#")[0].strip() for block in blocks for line in block.splitlines() if line.startswith("ffp2p ")]
     at = next(at for at, line in enumerate(lines) if "--tune" in line)
-    tune, _, export, predict = lines[at : at + 4]
-    # These photos are fewer than the example's, and tests/lan/invite.rs covers the line that `invite` prints.
-    join = "ffp2p join"
+    tune, join, export, predict = lines[at : at + 4]
+    # These photos are fewer than the example's.
     predict = predict.rsplit(maxsplit=1)[0] + " photo.jpg"
     run("ffp2p train --data folder:cells --out quick.safetensors", program, folder, "first")
     nodes = [start(command, program, folder, home) for command, home in [(tune, "first"), (join, "b"), (join, "c")]]
