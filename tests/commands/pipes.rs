@@ -47,6 +47,12 @@ fn a_table_goes_from_standard_input_to_standard_output() {
     let refused = run(folder, "predict model houses.csv --out=- --json");
     assert!(refused.code == 2 && refused.out.is_empty(), "{refused:?}");
     assert_eq!(run(folder, "predict model - --out=-").code, 2);
+
+    let mut unread = command(folder, "predict model houses.csv --out=- --outputs=part.npy");
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    assert!(unread.stdout(writer).status().unwrap().success());
+    assert!(!folder.join("part.npy").exists());
 }
 
 #[test]

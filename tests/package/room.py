@@ -1,8 +1,10 @@
 """Trains with a helper in a second network namespace, and kills that helper. It needs a namespace of its own."""
 
+import json
 import os
 import signal
 import subprocess
+from contextlib import suppress
 from pathlib import Path
 
 import numpy as np
@@ -34,6 +36,11 @@ def program():
     return int(Path(f"/proc/self/task/{os.getpid()}/children").read_text().split()[-1])
 
 
+def interrupt(event):
+    if event["event"] == "chapter":
+        raise KeyboardInterrupt
+
+
 def main():
     draw = np.random.default_rng(5)
     X = draw.normal(size=(3000, 200))
@@ -59,7 +66,11 @@ def main():
     finally:
         helper.kill()
     assert shared.model_hash_ == ffp2p.Classifier(store="none", **SETTINGS).fit(X, y).model_hash_
-    ffp2p.Classifier(share=True, epochs=1).fit(X[:100, :3], y[:100])
+
+    with suppress(KeyboardInterrupt):
+        ffp2p.Classifier(share=True, epochs=99999, callback=interrupt).fit(X[:100, :3], y[:100])
+    kept = subprocess.check_output([os.environ["FFP2P_PROGRAM"], "runs", "--kept", "--json"]).splitlines()
+    assert [run["stopped"] for run in map(json.loads, kept) if not run["complete"]] == [True], kept
 
 
 main()

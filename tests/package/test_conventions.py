@@ -43,7 +43,7 @@ def test_a_search_varies_any_flag_and_keeps_no_run(command):
 
 
 def test_flags_are_parameters():
-    model = ffp2p.Regressor(epochs=3)
+    model = ffp2p.Regressor()
     model.epochs = 4
     copy = clone(model).set_params(dropout=0.1)
     assert (copy.epochs, copy.dropout, "dropout" in model.get_params()) == (4, 0.1, False)

@@ -38,7 +38,7 @@ def test_a_frame_gives_the_model_and_the_answers_of_the_command(houses, command,
     assert model.embed(X, layer=0).shape == (300, 128)
 
 
-@pytest.mark.parametrize("labels", [["<=50K", ">50K"], [1.0, 2.0, 10.0], [True, False], [-1, 1]])
+@pytest.mark.parametrize("labels", [["<=50K", ">50K"], ["#1", "#2"], [1.0, 2.0, 10.0], [True, False], [-1, 1]])
 def test_classes_give_the_model_of_the_command(labels, trained):
     X, codes = clusters(len(labels))
     frame = pd.DataFrame(X).add_prefix("f").assign(kind=[labels[code] for code in codes])
@@ -54,6 +54,8 @@ def test_classes_give_the_model_of_the_command(labels, trained):
         ["1", "1.0", "01", "#N/A"],
         ["NA", "None", "?", "null", "nan"],
         ["Cat", "cat", "=1+1", "猫", 'a,"b";c|d'],
+        ["1,000", "2,000"],
+        ["é", "e\u0301"],
         ["two\nlines", "['x']"],
         [-1, 0, 1, -999],
         [2**70, 3],
@@ -74,6 +76,14 @@ def test_labels_come_back_as_they_went_in(labels):
         assert model.classes_[model.predict_proba(X).argmax(axis=1)].tolist() == y
 
 
+@pytest.mark.parametrize("wrap", [list, pd.Categorical, lambda y: pd.Series(y, dtype="Int64")])
+def test_whole_numbers_stay_numbers(wrap):
+    X, codes = clusters(2)
+    y = wrap(codes) if wrap is list else pd.Series(wrap(codes))
+    ffp2p.Classifier(epochs=30, tune=np.False_).fit(X, y).save("model.safetensors")
+    assert ffp2p.load("model.safetensors").score(X, codes) == ffp2p.Classifier(epochs=30).fit(X, y).score(X, y) == 1
+
+
 def test_a_declared_type_of_label_survives():
     X, codes = clusters(2)
     y = pd.Series(pd.Categorical.from_codes(codes, ["small", "large", "unused"], ordered=True))
@@ -86,7 +96,12 @@ def test_columns_may_have_any_names():
     names = [0, "0", ("a", 1), " a ", "a", "", "target", "__index_level_0__"]
     frame = pd.DataFrame(X, columns=names)
     model = ffp2p.Classifier(epochs=10).fit(frame, codes)
-    assert model.score(frame, codes) == model.score(X, codes) == 1
+    assert model.score(frame, codes) == model.score(X, codes) == model.score(frame.iloc[:, ::-1], codes) == 1
+    model.save("model.safetensors")
+    assert ffp2p.load("model.safetensors").score(frame.iloc[:, ::-1], codes) == 1
+    numbered = pd.DataFrame(X).add_prefix("x")
+    with pytest.raises(ffp2p.DataError, match="^X: .*`x0`.*x7, junk$"):
+        model.fit(numbered, codes).predict(numbered.drop(columns="x0").assign(junk=1))
 
     blind = ffp2p.Classifier(epochs=10, ignore=[("a", 1), 3]).fit(frame, codes)
     changed = X.copy()
@@ -157,6 +172,8 @@ def test_photos_come_as_a_folder_or_as_paths(trained):
     paths[3].write_text("no photo")
     with pytest.raises(ffp2p.DataError, match="3.png"):
         model.predict(paths)
+    with pytest.warns(ffp2p.Ffp2pWarning, match="3.png"):
+        model.fit(paths, y)
 
 
 def test_texts_are_learnt():
@@ -165,7 +182,10 @@ def test_texts_are_learnt():
     letters = [list("abcdefgh"), list("mnoprstu")]
     texts = [" ".join(map("".join, draw.choice(letters[at % 2], (6, 4)))) for at in range(120)]
     y = np.arange(120) % 2
-    assert ffp2p.Classifier(features="bert", text=0).fit(texts, y).score(texts, y) > 0.9
+    model = ffp2p.Classifier(features="bert", text="review").fit(pd.Series(texts, name="review"), y)
+    assert model.score(texts, y) > 0.9
+    with pytest.raises(ffp2p.SettingsError, match="share=True"):
+        model.predict(texts, share_texts=True)
 
 
 def test_a_sweep_returns_its_runs_and_keeps_the_best(houses):
@@ -173,7 +193,7 @@ def test_a_sweep_returns_its_runs_and_keeps_the_best(houses):
     model = ffp2p.Regressor(epochs=10, test_share=0.3, random_state=9)
     runs = model.sweep(X, houses.price, head_lr=[1e-7, 0.003], seed=range(2))
     assert runs.head_lr.tolist() == [0.003, 0.003, 1e-7, 1e-7] and set(runs.seed) == {0, 1}
-    assert runs.model[0] == model.model_hash_ and runs.validation[0] > runs.validation[3]
+    assert runs.model[0] == model.model_hash_ and runs.within_noise.tolist() == [True, True, False, False]
     alone = ffp2p.Regressor(epochs=10, test_share=0.3, head_lr=0.003, seed=runs.seed[0]).fit(X, houses.price)
     assert alone.model_hash_ == model.model_hash_
     assert model.history_.r2.iloc[-1] == pytest.approx(alone.history_.r2.iloc[-1], abs=1e-6)

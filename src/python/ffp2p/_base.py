@@ -1,9 +1,12 @@
 """What `Classifier` and `Regressor` share: settings, training, and asking the model."""
 
 import os
+import shutil
 import sys
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Self
@@ -18,12 +21,13 @@ from sklearn.utils.validation import check_is_fitted
 from . import _model_file
 from ._errors import DataError, Ffp2pError, SettingsError, warn
 from ._program import Event, flags, run, spelt
-from ._samples import Samples, distinct, is_path, is_polars
+from ._samples import FILLER, Samples, distinct, is_path, is_polars
 from ._secret import VARIABLE, Secret, hidden
 from ._watcher import Watcher
 
 # These flags belong to the calls themselves.
 RESERVED = ("data", "out", "json", "dry_run", "vary", "alone")
+NETWORK_SETTINGS = ("peer", "swarm", "no_mdns", "rendezvous", "allow")
 
 
 @contextmanager
@@ -60,10 +64,10 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         self._settings = settings
 
     def __setattr__(self, name: str, value: object) -> None:
-        if name in self.__dict__.get("_settings", ()):
-            self._settings = {**self._settings, name: value}
-        else:
+        if name != name.strip("_") or name in self._get_param_names() or hasattr(type(self), name):
             super().__setattr__(name, hidden(value) if name == "secret" else value)
+        else:
+            self._settings = {**self._settings, name: value}
 
     def __getattr__(self, name: str) -> Any:
         if name in self.__dict__.get("_settings", ()):
@@ -74,8 +78,6 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         return {**super().get_params(deep), **self._settings}
 
     def set_params(self, **params: Any) -> Self:
-        named = self._get_param_names()
-        self._settings = {**self._settings, **{name: value for name, value in params.items() if name not in named}}
         for name, value in params.items():
             setattr(self, name, value)
         return self
@@ -102,11 +104,11 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
 
         runs = {own["run"]: own for own in comparison["runs"]}
         rows = []
-        for group in comparison["groups"]:
+        for rank, group in enumerate(comparison["groups"]):
             for own in (runs[run_id] for run_id in group["runs"]):
                 settings = {name: _typed(own["settings"].get(name.replace("_", "-")), vary[name]) for name in vary}
                 results = {name: own[name] for name in ("validation", "test", "state", "reason", "run", "model")}
-                rows.append({**settings, "within_noise": group["within_noise"], **results})
+                rows.append({**settings, "within_noise": rank == 0 or group["within_noise"], **results})
         return pd.DataFrame(rows)
 
     def embed(self, X: Any, layer: int | None = None, **options: Any) -> NDArray[np.float32]:
@@ -123,6 +125,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
             with TemporaryDirectory(prefix=".ffp2p-", dir=path.resolve().parent) as beside:
                 whole = Path(beside, "model")
                 whole.write_bytes(_model_file.with_extras(self._model, self._extras()))
+                shutil.copymode(path, whole)
                 whole.replace(path.resolve())
 
     def _encode_target(self, y: Any, name: str, taken: list[str]) -> tuple[Any, dict[str, pa.Array], dict[str, Any]]:
@@ -130,7 +133,8 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         raise NotImplementedError
 
     def _extras(self) -> dict[str, Any]:
-        return {"columns": self._columns, "feature_names": list(getattr(self, "feature_names_in_", []))}
+        feature_names = list(getattr(self, "feature_names_in_", []))
+        return {"columns": self._columns, "keys": self._keys, "feature_names": feature_names}
 
     def _secret(self) -> str | None:
         secret: object = self.secret
@@ -181,6 +185,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         with _scratch() as folder:
             if not is_path(X):
                 samples, target, named = self._write_samples(X, y, folder)
+                watcher.explain = partial(samples.explain, folder=folder)
                 # scikit-learn's users split the samples themselves. A sweep has to compare its runs.
                 defaults = {"test_share": 0} if vary is None else {}
                 settings = {**defaults, **samples.with_names(settings), **named}
@@ -194,15 +199,19 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
             else:
                 command = ["sweep", *([] if self.share else ["--alone"]), *_vary_flags(vary, samples)]
                 settings = {name: value for name, value in settings.items() if name not in vary}
-            if self.share and (secret or os.environ.get(VARIABLE) or "allow" in settings):
-                who = "are in the allow list" if "allow" in settings else "have the secret"
-                watcher.tell(f"only the machines that {who} can join this run, and they get its data")
+            # The program itself says that a run is open.
+            if self.share and (who := _admitted(settings, secret)):
+                watcher.tell(f"{who} can join this run, and they get its data")
 
             model = folder / "model.safetensors"
             try:
                 run(*command, *flags(settings), f"--out={model}", on_event=watcher.take, secret=secret)
             except DataError as error:
-                raise DataError(samples.explain(str(error), folder) if samples else str(error)) from None
+                raise DataError(watcher.explain(str(error))) from None
+            except KeyboardInterrupt:
+                if self.share and "ready" in watcher.latest:
+                    _stop_room(watcher.latest["ready"]["run"], settings, secret)
+                raise
             finally:
                 watcher.end_line()
             self._adopt(model, target)
@@ -216,7 +225,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
             with suppress(Ffp2pError):
                 run("runs", "rm", self.run_id_)
         if samples is not None:
-            _warn_of_unread(samples, self._facts, settings)
+            _warn_of_unused(samples, self._facts, settings)
         return watcher
 
     def _adopt(self, model: Path, target: Any) -> None:
@@ -233,6 +242,8 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
 
     def _set_columns(self, names: list[str], users_names: list[Any]) -> None:
         self._columns = names
+        # Frames are matched by these. Without any, they are matched by position.
+        self._keys = [repr(name) for name in users_names]
         for attribute in ("n_features_in_", "feature_names_in_"):
             self.__dict__.pop(attribute, None)
         if names:
@@ -250,26 +261,40 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
                 raise DataError("this model has learnt from photos; give their paths, or a folder")
             return samples.write(folder, {})
 
-        names = samples.names
-        if samples.columns is None or (self._columns[0] == "x0" and "x0" not in names):
-            if len(names) != len(self._columns):
-                expected = f"{type(self).__name__} is expecting {len(self._columns)} features as input"
-                raise DataError(f"X has {len(names)} features, but {expected}")
+        if samples.columns is not None and self._keys:
+            names = _matched(samples.columns, self._keys, self._columns)
+        elif len(samples.names) == len(self._columns):
             names = self._columns
+        else:
+            expected = f"{type(self).__name__} is expecting {len(self._columns)} features as input"
+            raise DataError(f"X has {len(samples.names)} features, but {expected}")
         # A row without any value would get no answer.
-        [filler] = distinct(["ffp2p filler"], names)
+        [filler] = distinct([FILLER], names)
         return samples.write(folder, {filler: pa.repeat(True, samples.count)}, names)
+
+    def _share_questions(self, options: Mapping[str, Any]) -> str | None:
+        """If the `options` let other machines answer, says which, and returns the secret."""
+        if not (options.get("share_photos") or options.get("share_texts")):
+            return None
+        if not self.share:
+            raise SettingsError("this sends the samples to other machines; set share=True to allow that")
+        secret = self._secret()
+        who = _admitted(options, secret) or "all machines on this network"
+        Watcher(False, None).tell(f"{who} can help, and they get the model and the samples")
+        return secret
 
     def _ask(self, X: Any, flag: str, options: Mapping[str, Any]) -> tuple[NDArray[Any], Any]:
         """The array that this flag of `predict` writes, and the index of its rows."""
         check_is_fitted(self)
         samples = None if is_path(X) else Samples(X, wants_photos=not self._columns)
+        secret = self._share_questions(options)
         files: list[str] = []
         failures: list[str] = []
+        warnings: list[str] = []
 
         def take(event: Event) -> None:
             if event.get("event") == "warning":
-                warn(event["message"])
+                warnings.append(event["message"])
             elif "error" in event:
                 failures.append(event["error"])
             elif "file" in event:
@@ -279,14 +304,16 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
             source = Path(X).expanduser().absolute() if samples is None else self._write_questions(samples, folder)
             settings = {"threads": self._threads(), "date_order": self._settings.get("date_order"), **options}
             settings |= {"outputs": folder / "outputs.npy", flag: folder / f"{flag}.npy"}
-            secret = self._secret() if options.get("share_photos") or options.get("share_texts") else None
+            explain = partial(samples.explain, folder=folder) if samples else str
             try:
                 run("predict", str(self._write_model(folder)), str(source), *flags(settings), on_event=take, secret=secret)
             except SettingsError:
                 if not failures:
                     raise
-                raise DataError(failures[0] if samples is None else samples.explain(failures[0], folder)) from None
+                raise DataError(explain(failures[0])) from None
             array = np.load(folder / f"{flag}.npy")
+        for message in warnings:
+            warn(explain(message))
         return array, samples.index if samples else files or None
 
     def _frame(self, X: Any, columns: Mapping[Any, Any], index: Any) -> Any:
@@ -296,10 +323,32 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         return frame if index is None else frame.set_axis(index)
 
 
-def _warn_of_unread(samples: Samples, facts: Event, settings: Mapping[str, Any]) -> None:
+def _admitted(settings: Mapping[str, Any], secret: str | None) -> str | None:
+    """Who can join; `None` if anybody can."""
+    if settings.get("allow"):
+        return "only the machines in the allow list"
+    return "only the machines that have the secret" if secret or os.environ.get(VARIABLE) else None
+
+
+def _stop_room(run_id: str, settings: Mapping[str, Any], secret: str | None) -> None:
+    """Otherwise the helpers would go on, and a plain `ffp2p join` here would look for the temporary samples."""
+    with suppress(Ffp2pError):
+        run("stop", *flags({"run": run_id} | {name: settings.get(name) for name in NETWORK_SETTINGS}), secret=secret)
+
+
+def _warn_of_unused(samples: Samples, facts: Event, settings: Mapping[str, Any]) -> None:
     declared = [name for setting in ("ignore", "group_by", "time_column") for name in settings.get(setting, [])]
     if unread := samples.unread([*facts.get("inputs", []), *declared]):
         warn(f"the model does not read {', '.join(unread)}; `notes_` says why, and `ignore` silences this")
+
+
+def _matched(given: list[Any], keys: list[str], columns: list[str]) -> list[str]:
+    """The names in the file for a frame's columns. Those that the training had get the names that they had there."""
+    known = defaultdict(list)
+    for key, column in zip(keys, columns, strict=True):
+        known[key].append(column)
+    others = distinct(given, columns)
+    return [(known[repr(name)] or [other]).pop(0) for name, other in zip(given, others, strict=True)]
 
 
 def _vary_flags(vary: Mapping[str, list[Any]], samples: Samples | None) -> Iterator[str]:

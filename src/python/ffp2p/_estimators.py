@@ -115,5 +115,8 @@ def load(path: str | os.PathLike[str]) -> Classifier | Regressor:
     saved = extras.get("labels")
     model._adopt(path, saved and Labels(as_array(saved["classes"]), saved["names"], saved["form"], int))
     if extras:
-        model._set_columns(extras["columns"], extras["feature_names"])
+        model._set_columns(extras["columns"], [])
+        model._keys = extras["keys"]
+        if extras["feature_names"]:
+            model.feature_names_in_ = np.array(extras["feature_names"], dtype=object)
     return model

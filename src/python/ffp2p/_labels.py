@@ -1,6 +1,7 @@
 """The user's labels, their names in the program, and the way back."""
 
 import re
+import unicodedata
 from dataclasses import dataclass
 from typing import Any, Literal
 
@@ -16,6 +17,8 @@ from ._errors import DataError
 from ._samples import distinct, is_polars
 
 NUMBER = re.compile(r"[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?")
+# An empty cell, a spreadsheet's error, a list, and a number with other marks than one point.
+REINTERPRETED = re.compile(r"|#[A-Za-z].*|\[.*|[-+−]?[\d.]*\d[,'’ ][\d,.'’ ]*\d|[-+−]?\d+(\.\d+){2,}|−.*")
 
 
 def _key(name: str) -> object:
@@ -25,6 +28,7 @@ def _key(name: str) -> object:
 
 def as_array(labels: list[Any]) -> NDArray[Any]:
     """An array that changes no label, as NumPy would do with mixed types."""
+    labels = [label.item() if isinstance(label, np.number | np.bool_) else label for label in labels]
     if {type(label) for label in labels} in ({int}, {float}, {bool}):
         return np.array(labels)
     return np.fromiter(labels, dtype=object, count=len(labels))
@@ -37,11 +41,15 @@ def _sorted(labels: list[Any]) -> list[Any]:
         return sorted(labels, key=str)
 
 
+def _is_plain(name: str) -> bool:
+    is_clean = name == unicodedata.normalize("NFC", name).strip() and name.isprintable()
+    return is_clean and not REINTERPRETED.fullmatch(name)
+
+
 def _names(labels: NDArray[Any]) -> list[str]:
     """The labels as they are spelt, so that the command trains the same model. If it would misread any, all get a number."""
     names = [str(label) for label in labels]
-    are_plain = all(name and name == name.strip() and name.isprintable() and name[0] not in "#[" for name in names)
-    if are_plain and len({_key(name) for name in names}) == len(names):
+    if all(map(_is_plain, names)) and len({_key(name) for name in names}) == len(names):
         return names
     return [f"class {at:04} {re.sub(r'[^a-zA-Z0-9]+', ' ', name)}".strip() for at, name in enumerate(names)]
 
@@ -103,7 +111,8 @@ def encode(y: Any, name: str, taken: list[str]) -> tuple[Labels, dict[str, pa.Ar
         raise DataError("y contains NaN or None; leave out the samples without a label")
     if y.dtype.kind == "f":
         check_classification_targets(np.asarray(found, dtype=float))
-    seen = np.asarray(found, dtype=object if found.dtype.kind in "OM" and isinstance(y, pd.Series) else None)
+    has_own_type = isinstance(y.dtype, np.dtype) and y.dtype.kind in "iufbSU"
+    seen = np.asarray(found) if has_own_type else as_array(list(found))
     rank = {label: at for at, label in enumerate(_sorted(list(seen)))}
     ranks = np.array([rank[label] for label in seen], dtype=np.int32)
     classes = seen[np.argsort(ranks)]

@@ -11,6 +11,8 @@ import tempfile
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
+import numpy as np
+
 from ._errors import BY_KIND, Ffp2pError, SettingsError, StoppedError
 from ._secret import VARIABLE
 
@@ -49,7 +51,7 @@ def spelt(value: object) -> list[str]:
     if isinstance(value, os.PathLike):
         return [os.fsdecode(value)]
     if isinstance(value, str) or not isinstance(value, Iterable):
-        return [str(value).lower() if isinstance(value, bool) else str(value)]
+        return [str(value).lower() if isinstance(value, bool | np.bool_) else str(value)]
     items = list(value)
     texts = [text for item in items for text in spelt(item)]
     return [",".join(texts)] if items and all(isinstance(item, numbers.Number) for item in items) else texts
@@ -59,9 +61,10 @@ def flags(settings: Mapping[str, object]) -> list[str]:
     words = []
     for name, value in settings.items():
         flag = name.replace("_", "-")
-        if value is True:
+        is_switch = isinstance(value, bool | np.bool_)
+        if is_switch and value:
             words.append(f"--{flag}")
-        elif value is not None and not (value is False and flag in BARE_FLAGS):
+        elif value is not None and not (is_switch and flag in BARE_FLAGS):
             words += [f"--{flag}={text}" for text in spelt(value)]
     return words
 

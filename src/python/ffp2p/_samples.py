@@ -1,6 +1,7 @@
 """Turns arrays, frames and lists of photos into files that the program reads."""
 
 import os
+import re
 import shutil
 import sys
 from collections.abc import Iterable, Mapping, Sequence
@@ -19,6 +20,7 @@ from ._errors import DataError
 PHOTO_ENDINGS = (".jpg", ".jpeg", ".png", ".webp", ".bmp", ".gif", ".tif", ".tiff", ".heic", ".heif", ".ppm", ".pgm")
 TABLE = "table.parquet"
 PHOTOS = "photos"
+FILLER = "ffp2p filler"
 PEEKED_ROWS = 10_000
 COLUMN_SETTINGS = ("categorical", "ignore", "text", "time_column", "group_by")
 
@@ -75,12 +77,14 @@ class Samples:
         if isinstance(X, pa.Table) or (is_polars(X) and len(X.shape) == 2):
             X = (X if isinstance(X, pa.Table) else X.to_arrow()).to_pandas(types_mapper=pd.ArrowDtype)
         if isinstance(X, pd.DataFrame):
-            self.columns = list(X.columns)
+            self.columns = X.columns.tolist()
             frame = X
         else:
             frame = self._from_array(X, wants_photos)
 
-        self.names = distinct(self.columns or (f"x{at}" for at in range(frame.shape[1])))
+        own_name = getattr(X, "name", None)
+        unnamed = [own_name] if isinstance(own_name, str) else [f"x{at}" for at in range(frame.shape[1])]
+        self.names = distinct(self.columns or unnamed)
         self._frame = _storable(frame)
         self.count = len(frame)
 
@@ -140,6 +144,8 @@ class Samples:
 
     def explain(self, message: str, folder: Path) -> str:
         """A message about the files in `folder`, with the names that the user knows."""
-        for at, photo in enumerate(self.photos or []):
-            message = message.replace(str(folder / PHOTOS / f"{at:08}.jpg"), str(photo))
+        if photos := self.photos:
+            link = rf"({re.escape(os.path.join(folder, PHOTOS, ''))})?\b(\d{{8}})\.jpg"
+            message = re.sub(link, lambda found: str(photos[int(found[2])]), message)
+        message = message.replace(f", {FILLER}", "")
         return message.replace(str(folder / TABLE), "X").replace(str(folder / PHOTOS), "X")

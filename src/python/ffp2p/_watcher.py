@@ -34,6 +34,8 @@ class Watcher:
         self._score = ""
         self._told: set[str] = set()
         self._events: list[Event] = []
+        # Replaces the names of temporary files.
+        self.explain: Callable[[str], str] = str
         self.notes: list[str] = []
         self.latest: dict[str, Event] = {}
 
@@ -44,12 +46,12 @@ class Watcher:
             self._events.append(event)
 
         if kind == "note":
-            self.notes.append(event["message"])
+            self.notes.append(self.explain(event["message"]))
             if event.get("kind") == "exposure":
                 self.tell(event["message"])
-        elif kind == "warning":
+        elif kind == "warning" or (kind == "remark" and self._names_a_file(event["message"])):
             self.end_line()
-            warn(event["message"])
+            warn(self.explain(event["message"]))
         elif kind in ("eval", "metrics"):
             self._score = "".join(f", {name} {score:.3f}" for name, score in scores(event).items() if score is not None)
         elif kind in ("job", "progress", "done", "comparison"):
@@ -57,6 +59,10 @@ class Watcher:
 
         if self._callback:
             self._callback(event)
+
+    def _names_a_file(self, remark: str) -> bool:
+        """A remark on one of the given photos, such as a damaged one, deserves a warning."""
+        return self.explain(remark) != remark
 
     def tell(self, text: str) -> None:
         """Prints a line once, whatever `verbose` is."""

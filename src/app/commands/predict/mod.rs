@@ -105,10 +105,14 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
         Some(table) if answers.has_photos() => Some(table.finish()),
         _ => written,
     };
+    // A table's rows end where `--out` takes no more.
+    let is_cut_short = is_table && matches!(written, Some(Err(_)));
     if let Some((destination, written)) = Destination::of(&args).zip(written) {
         report_written(destination, written)?;
     }
-    arrays.finish(is_table && answers.failed() == 0)?;
+    if !is_cut_short {
+        arrays.finish(is_table && answers.failed() == 0)?;
+    }
     check_all_read(answers.failed(), is_table || has_sorted || answers.has_photos())
 }
 
@@ -172,8 +176,8 @@ fn check_out(spec: &Spec, args: &PredictArgs) -> Result<(), CommandError> {
     let is_piped = destination == Some(Destination::StandardOutput);
     let reason = if destination.is_none() {
         "name a .csv or .parquet file, or - for standard output"
-    } else if is_piped && args.json {
-        "--json needs standard output too; leave one of them out"
+    } else if is_piped && (args.json || view::are_messages_events()) {
+        "the JSON events need standard output; name a file"
     } else if !is_piped && args.files.iter().any(|file| output_file::is_same(file, out)) {
         "this would replace the table that is read; name another file"
     } else if takes_one && args.files.len() > 1 {

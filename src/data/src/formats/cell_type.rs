@@ -22,13 +22,15 @@ impl CellType {
         let digits = cell.strip_prefix('-').unwrap_or(cell);
         let whole = digits.split(['.', 'e', 'E']).next().unwrap_or_default();
         let is_padded = whole.len() > 1 && whole.starts_with('0');
+        // Another cell may make the column one of doubles.
+        let is_long = whole.len() > EXACT_DIGITS;
         if cell.is_empty() {
             Self::Integer
-        } else if is_padded || !digits.starts_with(|sign: char| sign.is_ascii_digit()) {
+        } else if is_padded || is_long || !digits.starts_with(|sign: char| sign.is_ascii_digit()) {
             Self::Text
         } else if cell.parse::<i64>().is_ok() {
             Self::Integer
-        } else if cell.parse().is_ok_and(f64::is_finite) && whole.len() <= EXACT_DIGITS {
+        } else if cell.parse().is_ok_and(f64::is_finite) {
             Self::Number
         } else {
             Self::Text
@@ -43,9 +45,9 @@ mod tests {
     #[test]
     fn a_cell_is_a_number_only_if_nothing_is_lost() {
         let cases = [
-            (CellType::Integer, &["", "0", "-12", "9223372036854775807"][..]),
+            (CellType::Integer, &["", "0", "-12", "900719925474099"][..]),
             (CellType::Number, &["0.5", "-1e-7", "12.0"]),
-            (CellType::Text, &["007", "+49", "1,5", "NaN", "1e999", "92233720368547758070", "-"]),
+            (CellType::Text, &["007", "+49", "1,5", "NaN", "1e999", "9007199254740993", "-"]),
         ];
         for (expected, cells) in cases {
             for cell in cells {

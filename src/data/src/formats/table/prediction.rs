@@ -32,6 +32,9 @@ use crate::{
     source::hints::Hints,
 };
 
+/// Cells of a row that its note names.
+const MAX_NOTED: usize = 3;
+
 /// The rows that are answered at a time, and their bytes, at most.
 const BLOCK_ROWS: usize = 1000;
 const BLOCK_BYTES: usize = 4 << 20;
@@ -309,10 +312,13 @@ fn encode(encoder: &Encoder<'_>, row: usize, bytes: &mut Vec<u8>) -> RowNote {
         note.add(None, format!("{} cells for {} columns", sheet.width(row), names.len()));
     }
     encoder.encode(row, bytes, |odd| {
-        note.add(Some(&names[odd.column]), format!("{} and was ignored", odd.in_words(sheet)));
+        let flaw = format!("{} and was ignored", odd.in_words(sheet));
+        note.add_within(MAX_NOTED, &names[odd.column], flaw);
     });
+    // One outlier is always named, because it makes the answer a guess.
+    let most = MAX_NOTED.max(note.flaws().count() + 1);
     for (column, flaw) in encoder.outliers(row) {
-        note.add(Some(&names[column]), flaw);
+        note.add_within(most, &names[column], flaw);
     }
     note
 }

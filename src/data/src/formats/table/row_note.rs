@@ -1,26 +1,36 @@
 //! What is doubtful about a row that is answered.
 
-/// The flaws of a row that its note names.
-const MAX_NOTED: usize = 4;
+#[derive(Clone, Debug)]
+struct Flaw {
+    column: Option<String>,
+    text: String,
+    /// Whether the row's own note has room for it.
+    is_named: bool,
+}
 
 /// The flaws of a row, each with its column.
 #[derive(Clone, Debug, Default)]
-pub struct RowNote(Vec<(Option<String>, String)>);
+pub struct RowNote(Vec<Flaw>);
 
 impl RowNote {
     /// Adds a flaw, in words. It has no `column` if it concerns the whole row.
-    pub fn add(&mut self, column: Option<&str>, flaw: String) {
-        self.0.push((column.map(str::to_owned), flaw));
+    pub fn add(&mut self, column: Option<&str>, text: String) {
+        self.0.push(Flaw { column: column.map(str::to_owned), text, is_named: true });
+    }
+
+    /// Adds a flaw that is named only if the row has fewer than `most` so far.
+    pub(super) fn add_within(&mut self, most: usize, column: &str, text: String) {
+        self.0.push(Flaw { column: Some(column.to_owned()), text, is_named: self.0.len() < most });
     }
 
     /// Each flaw after its column.
     pub fn flaws(&self) -> impl Iterator<Item = (Option<&str>, &str)> {
-        self.0.iter().map(|(column, flaw)| (column.as_deref(), flaw.as_str()))
+        self.0.iter().map(|flaw| (flaw.column.as_deref(), flaw.text.as_str()))
     }
 
-    /// The first flaws; `None` if there are none.
+    /// `None` if there are no flaws.
     pub fn in_words(&self) -> Option<String> {
-        let flaws = Vec::from_iter(self.flaws().take(MAX_NOTED).map(|(_, flaw)| flaw));
-        (!flaws.is_empty()).then(|| flaws.join("; "))
+        let named = self.0.iter().filter(|flaw| flaw.is_named).map(|flaw| flaw.text.as_str());
+        (!self.0.is_empty()).then(|| Vec::from_iter(named).join("; "))
     }
 }
