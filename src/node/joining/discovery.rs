@@ -80,6 +80,8 @@ pub(crate) struct Discovery {
     pub(crate) idle: Vec<String>,
     /// The note on a machine of another version.
     pub(crate) mismatch: Option<String>,
+    /// Whether a peer with a run was connected during the search. The final report lacks it while it is dialled again.
+    pub(crate) has_met_a_run: bool,
     /// What a search has tried.
     pub(crate) report: Option<ffp2p_net::Report>,
 }

@@ -67,7 +67,7 @@ impl Discovery {
     pub(crate) fn awaits_a_peer(&self) -> bool {
         self.is_empty()
             && !self.has_visitors
-            && self.report.as_ref().is_some_and(Report::awaits_a_peer)
+            && (self.has_met_a_run || self.report.as_ref().is_some_and(Report::awaits_a_peer))
     }
 
     /// Whether the search found nothing but machines with another secret.

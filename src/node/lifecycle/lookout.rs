@@ -129,12 +129,13 @@ impl Lookout {
     pub(crate) async fn listen(&self, wait: Duration, further: Duration) -> Discovery {
         let has_answer = self.until_answer(wait, further).await;
         let mut report = self.net.report().await;
+        let has_met_a_run = report.iter().flat_map(|it| &it.met).any(|met| met.run.is_some());
         if !has_answer && report.as_ref().is_some_and(Report::expects_answers) {
             self.until_answer(ANSWER_GRACE, further).await;
             report = self.net.report().await;
         }
         let locked = report.as_ref().map(Report::locked).unwrap_or_default();
-        Discovery { locked, report, ..self.discovery() }
+        Discovery { locked, has_met_a_run, report, ..self.discovery() }
     }
 
     async fn until_answer(&self, wait: Duration, further: Duration) -> bool {
