@@ -301,12 +301,13 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
                 files.append(event["file"])
 
         with _scratch() as folder:
-            source = Path(X).expanduser().absolute() if samples is None else self._write_questions(samples, folder)
+            source = Path(X).expanduser() if samples is None else self._write_questions(samples, folder)
             settings = {"threads": self._threads(), "date_order": self._settings.get("date_order"), **options}
             settings |= {"outputs": folder / "outputs.npy", flag: folder / f"{flag}.npy"}
             explain = partial(samples.explain, folder=folder) if samples else str
             try:
-                run("predict", str(self._write_model(folder)), str(source), *flags(settings), on_event=take, secret=secret)
+                files_named = ["--", str(self._write_model(folder)), str(source)]
+                run("predict", *flags(settings), *files_named, on_event=take, secret=secret)
             except SettingsError:
                 if not failures:
                     raise
