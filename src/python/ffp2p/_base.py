@@ -20,7 +20,7 @@ from sklearn.utils.validation import check_is_fitted
 
 from . import _model_file
 from ._errors import DataError, Ffp2pError, SettingsError, warn
-from ._program import Event, flags, run, spelt
+from ._program import Event, flag_values, flags, last_event, run
 from ._samples import FILLER, Samples, distinct, is_path, is_polars
 from ._secret import VARIABLE, Secret, hidden
 from ._watcher import Watcher
@@ -129,7 +129,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
                 whole.replace(path.resolve())
 
     def _encode_target(self, y: Any, name: str, taken: list[str]) -> tuple[Any, dict[str, pa.Array], dict[str, Any]]:
-        """What `_adopt` needs of `y`, its columns, and the settings that describe them."""
+        """What `_set_model` needs of `y`, its columns, and the settings that describe them."""
         raise NotImplementedError
 
     def _extras(self) -> dict[str, Any]:
@@ -160,7 +160,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         return {"seed": seed, "threads": self._threads(), "task": self._task, **given}
 
     def _write_samples(self, X: Any, y: Any, folder: Path) -> tuple[Samples, Any, dict[str, Any]]:
-        """The samples, what `_adopt` needs of `y`, and the settings that name the files."""
+        """The samples, what `_set_model` needs of `y`, and the settings that name the files."""
         if y is None:
             raise DataError(f"{type(self).__name__} requires y to be passed, but the target y is None")
         samples = Samples(X)
@@ -172,10 +172,9 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         if (count := len(next(iter(columns.values())))) != samples.count:
             raise DataError(f"X has {samples.count} samples, and y has {count}; give one label for each")
 
-        kind = "csv" if samples.photos is None else "folder"
-        if samples.photos is not None:
-            settings["labels"] = "list"
-        return samples, target, {**settings, "data": f"{kind}:{samples.write(folder, columns)}"}
+        path = samples.write(folder, columns)
+        source = {"data": f"csv:{path}"} if samples.photos is None else {"data": f"folder:{path}", "labels": "list"}
+        return samples, target, settings | source
 
     def _train(self, X: Any, y: Any, vary: Mapping[str, list[Any]] | None) -> Watcher:
         settings = self._given()
@@ -214,7 +213,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
                 raise
             finally:
                 watcher.end_line()
-            self._adopt(model, target)
+            self._set_model(model, last_event("inspect", str(model)), target)
 
         if samples is not None:
             self._set_columns(samples.names if samples.photos is None else [], samples.columns or [])
@@ -228,11 +227,8 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
             _warn_of_unused(samples, self._facts, settings)
         return watcher
 
-    def _adopt(self, model: Path, target: Any) -> None:
-        """Becomes this model, or fails and stays as it is."""
-        raise NotImplementedError
-
-    def _keep(self, model: Path, facts: Event) -> None:
+    def _set_model(self, model: Path, facts: Event, target: Any) -> None:
+        """`facts` are the event of `inspect`. Subclasses check them first, so that a refusal changes nothing."""
         self._facts = facts
         self._model = model.read_bytes()
         self.model_hash_: str = self._facts["model"]
@@ -255,7 +251,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         (folder / "model.safetensors").write_bytes(self._model)
         return folder / "model.safetensors"
 
-    def _write_questions(self, samples: Samples, folder: Path) -> Path:
+    def _write_inputs(self, samples: Samples, folder: Path) -> Path:
         if not self._columns:
             if samples.photos is None:
                 raise DataError("this model has learnt from photos; give their paths, or a folder")
@@ -272,7 +268,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         [filler] = distinct([FILLER], names)
         return samples.write(folder, {filler: pa.repeat(True, samples.count)}, names)
 
-    def _share_questions(self, options: Mapping[str, Any]) -> str | None:
+    def _announce_sharing(self, options: Mapping[str, Any]) -> str | None:
         """If the `options` let other machines answer, says which, and returns the secret."""
         if not (options.get("share_photos") or options.get("share_texts")):
             return None
@@ -287,7 +283,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         """The array that this flag of `predict` writes, and the index of its rows."""
         check_is_fitted(self)
         samples = None if is_path(X) else Samples(X, wants_photos=not self._columns)
-        secret = self._share_questions(options)
+        secret = self._announce_sharing(options)
         files: list[str] = []
         failures: list[str] = []
         warnings: list[str] = []
@@ -301,13 +297,14 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
                 files.append(event["file"])
 
         with _scratch() as folder:
-            source = Path(X).expanduser() if samples is None else self._write_questions(samples, folder)
+            source = Path(X).expanduser() if samples is None else self._write_inputs(samples, folder)
             settings = {"threads": self._threads(), "date_order": self._settings.get("date_order"), **options}
+            # With `outputs`, the program prints no line for each row.
             settings |= {"outputs": folder / "outputs.npy", flag: folder / f"{flag}.npy"}
             explain = partial(samples.explain, folder=folder) if samples else str
             try:
-                files_named = ["--", str(self._write_model(folder)), str(source)]
-                run("predict", *flags(settings), *files_named, on_event=take, secret=secret)
+                paths = ["--", str(self._write_model(folder)), str(source)]
+                run("predict", *flags(settings), *paths, on_event=take, secret=secret)
             except SettingsError:
                 if not failures:
                     raise
@@ -357,14 +354,14 @@ def _vary_flags(vary: Mapping[str, list[Any]], samples: Samples | None) -> Itera
         if not values:
             raise SettingsError(f"`{name}` has no value; give it at least one")
         for value in values:
-            yield f"--vary={name}={','.join(spelt(samples.with_names({name: value})[name] if samples else value))}"
+            yield f"--vary={name}={','.join(flag_values(samples.with_names({name: value})[name] if samples else value))}"
 
 
 def _typed(text: str | None, values: list[Any]) -> Any:
-    """The one of the user's values that the program spells so."""
+    """The user's value for which the program has printed this text."""
     for value in values:
         with suppress(TypeError, ValueError):
-            if ",".join(spelt(value)) == text or np.float32(value) == np.float32(text):
+            if ",".join(flag_values(value)) == text or np.float32(value) == np.float32(text):
                 return value
     return values[0] if len(values) == 1 else text
 

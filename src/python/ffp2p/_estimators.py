@@ -15,7 +15,7 @@ from . import _model_file
 from ._base import Estimator
 from ._errors import DataError, SettingsError
 from ._labels import Labels, as_array, encode
-from ._program import last_event
+from ._program import Event, last_event
 
 
 class Classifier(ClassifierMixin, Estimator):  # type: ignore[misc]
@@ -62,15 +62,14 @@ class Classifier(ClassifierMixin, Estimator):  # type: ignore[misc]
             return labels, columns, {"target": name, "classes": len(labels.classes)}
         return labels, columns, {"task": "multilabel", "target": list(columns)}
 
-    def _adopt(self, model: Path, target: Any) -> None:
-        facts = last_event("inspect", str(model))
+    def _set_model(self, model: Path, facts: Event, target: Any) -> None:
         if facts["task"] == "regression":
             raise SettingsError("a Classifier cannot predict a number; use a Regressor")
         labels = target or Labels.from_names(facts["classes"], facts["task"] == "multilabel")
         self._places = labels.places(facts["classes"])
         self._labels: Labels = labels
         self.classes_ = labels.classes
-        self._keep(model, facts)
+        super()._set_model(model, facts, target)
 
     def _extras(self) -> dict[str, Any]:
         labels = {"classes": self.classes_.tolist(), "names": self._labels.names, "form": self._labels.form}
@@ -100,23 +99,21 @@ class Regressor(RegressorMixin, Estimator):  # type: ignore[misc]
         numbers = column_or_1d(check_array(y, ensure_2d=False, input_name="y"), warn=True)
         return None, {name: pa.array(numbers.astype(int) if numbers.dtype == bool else numbers)}, {"target": name}
 
-    def _adopt(self, model: Path, target: Any) -> None:
-        facts = last_event("inspect", str(model))
+    def _set_model(self, model: Path, facts: Event, target: Any) -> None:
         if facts["task"] != "regression":
             raise SettingsError("a Regressor predicts a number; use a Classifier")
-        self._keep(model, facts)
+        super()._set_model(model, facts, target)
 
 
 def load(path: str | os.PathLike[str]) -> Classifier | Regressor:
     """The estimator for a `.safetensors` file of `save` or of the program."""
     path = Path(path).expanduser().absolute()
-    model = Regressor() if last_event("inspect", str(path))["task"] == "regression" else Classifier()
+    facts = last_event("inspect", str(path))
+    model = Regressor() if facts["task"] == "regression" else Classifier()
     extras = _model_file.extras(path.read_bytes())
     saved = extras.get("labels")
-    model._adopt(path, saved and Labels(as_array(saved["classes"]), saved["names"], saved["form"], int))
+    model._set_model(path, facts, saved and Labels(as_array(saved["classes"]), saved["names"], saved["form"], int))
     if extras:
-        model._set_columns(extras["columns"], [])
+        model._set_columns(extras["columns"], extras["feature_names"])
         model._keys = extras["keys"]
-        if extras["feature_names"]:
-            model.feature_names_in_ = np.array(extras["feature_names"], dtype=object)
     return model

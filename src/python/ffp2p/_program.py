@@ -46,14 +46,14 @@ def program() -> str:
     return path
 
 
-def spelt(value: object) -> list[str]:
+def flag_values(value: object) -> list[str]:
     """The values of a flag. Several numbers are one list, as in `--layers`; other items each repeat the flag."""
     if isinstance(value, os.PathLike):
         return [os.fsdecode(value)]
     if isinstance(value, str) or not isinstance(value, Iterable):
         return [str(value).lower() if isinstance(value, bool | np.bool_) else str(value)]
     items = list(value)
-    texts = [text for item in items for text in spelt(item)]
+    texts = [text for item in items for text in flag_values(item)]
     return [",".join(texts)] if items and all(isinstance(item, numbers.Number) for item in items) else texts
 
 
@@ -65,7 +65,7 @@ def flags(settings: Mapping[str, object]) -> list[str]:
         if is_switch and value:
             words.append(f"--{flag}")
         elif value is not None and not (is_switch and flag in BARE_FLAGS):
-            words += [f"--{flag}={text}" for text in spelt(value)]
+            words += [f"--{flag}={text}" for text in flag_values(value)]
     return words
 
 
