@@ -67,10 +67,10 @@ pub(super) async fn fetch_blob(
 pub(super) async fn fetch_set(shared: &Shared, transfer: Transfer) -> Option<Set> {
     let Transfer { run, from, is_urgent } = transfer;
     let net = shared.net()?;
-    let plan = shared.plan.spec(run).run_plan();
+    let plan = shared.plan.run_plan(run);
     let parcel: Parcel =
-        Question::Parcel(run).ask(net, from).await.filter(|it: &Parcel| it.fits(&plan))?;
-    let mut held = parcel.held(&plan);
+        Question::Parcel(run).ask(net, from).await.filter(|it: &Parcel| it.fits(plan))?;
+    let mut held = parcel.held(plan);
     held.sources.push(net.machines().remove(&from)?);
     if !shared.state().wants(run, &held) {
         return None;
@@ -120,10 +120,10 @@ pub(super) fn accept(shared: &Shared, transfer: Transfer, fetched: Option<Set>) 
     let run = transfer.run;
     let is_local = transfer.from == shared.me;
     let set = if is_local { shared.shelf.read(run) } else { fetched };
-    let plan = shared.plan.spec(run).run_plan();
+    let plan = shared.plan.run_plan(run);
 
     let is_kept = set.is_some_and(|set| {
-        let held = set.parcel.held(&plan);
+        let held = set.parcel.held(plan);
         if held.permille == DONE {
             let threads = if transfer.is_urgent { shared.options.threads } else { 1 };
             let pool = Pool::with(threads, shared.options.nice);
