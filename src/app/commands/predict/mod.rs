@@ -105,7 +105,7 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
         Some(table) if answers.has_photos() => Some(table.finish()),
         _ => written,
     };
-    // A table's rows end where `--out` takes no more.
+    // If `--out` failed, the remaining rows were not answered, so the arrays are incomplete.
     let is_cut_short = is_table && matches!(written, Some(Err(_)));
     if let Some((destination, written)) = Destination::of(&args).zip(written) {
         report_written(destination, written)?;

@@ -46,8 +46,8 @@ pub(super) struct Progress {
 impl Progress {
     pub(super) fn new(model: &Model, args: &PredictArgs) -> Self {
         let noun = if model.spec.form.table.is_empty() { "photos" } else { "rows" };
-        // Drawing the bar between so many lines would slow them down.
         let file = Destination::of(args).and_then(Destination::file);
+        // Drawing the bar between so many lines would slow them down.
         let scrolls_fast =
             flag_for(model).is_none() && file.is_none() && view::layout::is_terminal();
         let gauge = Gauge::default();
