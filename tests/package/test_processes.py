@@ -63,7 +63,11 @@ def test_progress_is_one_line(capsys):
     assert said.count("\n") == 1 and said.count("\r") > 1 and "done, accuracy 0." in said
 
 
-def test_an_interrupt_ends_the_program_and_the_same_call_resumes(trained):
+def test_an_interrupt_ends_the_program_and_the_same_call_resumes(trained, request):
+    # A shell starts its background jobs with SIGINT ignored.
+    inherited = signal.signal(signal.SIGINT, signal.default_int_handler)
+    request.addfinalizer(lambda: signal.signal(signal.SIGINT, inherited))
+
     def interrupt(event):
         if event["event"] == "eval" and event["epoch"] == 2:
             os.kill(os.getpid(), signal.SIGINT)
