@@ -31,6 +31,7 @@ impl Known {
             && !has_other_basis
             && self.accepts_checkpoint(&checkpoint, holder)
         {
+            self.note_gap(&checkpoint);
             self.learn(checkpoint, holder, out);
         }
     }

@@ -35,7 +35,8 @@ impl Completion {
         let is_scored = !known.awaits_score(plan.epochs());
         // A paused peer scores nothing, and the others may have left.
         let is_left = known.own().paused && known.workers().next().is_none();
-        let is_over = (is_scored || is_left) && !known.own().audits.is_open;
+        let is_checked = !known.own().audits.is_open && !known.awaits_verdicts(&model);
+        let is_over = (is_scored || is_left) && is_checked;
         // A peer that still trains may yet contradict a model that this one was only told of.
         let is_hasty = known.audits_enabled()
             && known.only_listens()
@@ -62,8 +63,10 @@ impl Completion {
 mod tests {
     use super::*;
     use crate::outbox::Effect;
-    use crate::testing::{A, Scene, chain, checkpoint, score, with_feedback};
-    use crate::{Checkpoint, Config, Output, RunPlan};
+    use crate::testing::{
+        A, Scene, by_chapter, chain, checkpoint, heartbeat, score, with_feedback,
+    };
+    use crate::{Checkpoint, Config, Heartbeat, Output, RunPlan};
 
     /// Runs the duty, and returns the model if it is reported.
     fn told(scene: &mut Scene, completion: &mut Completion) -> Option<Vec<Checkpoint>> {
@@ -107,6 +110,32 @@ mod tests {
         completion.assembled();
         assert!(completion.is_done());
         assert_eq!(told(&mut scene, &mut completion), None, "once");
+    }
+
+    #[test]
+    fn a_peer_that_missed_a_chapter_waits_for_the_verdicts_of_holders() {
+        let waiting = |steps: &[u64]| {
+            let plan = by_chapter(RunPlan { epoch_steps: 20, ..chain(1, 20, 10) });
+            let config = Config { audit_percent: 5, ..Config::default() };
+            let mut scene = Scene::with(Role::Worker, plan, config);
+            scene.meet_all(&[A]);
+            scene.known.note_verdict(A, true);
+            scene.learn(A, steps.iter().map(|step| checkpoint(0, *step)));
+            scene.hold([checkpoint(0, 20)]);
+            scene.known.learn_score(score(1), &mut scene.out);
+            let is_told = told(&mut scene, &mut Completion::default()).is_some();
+            (!is_told).then_some(scene)
+        };
+        assert!(waiting(&[10, 20]).is_none(), "nothing was missed");
+
+        let mut scene = waiting(&[20]).unwrap();
+        scene.hear(A, Heartbeat { complete: true, held: vec![checkpoint(0, 20)], ..heartbeat() });
+        assert!(told(&mut scene, &mut Completion::default()).is_some());
+
+        let mut scene = waiting(&[20]).unwrap();
+        scene.wait(600_000);
+        assert!(scene.known.workers().next().is_some());
+        assert!(told(&mut scene, &mut Completion::default()).is_some(), "the wait is bounded");
     }
 
     #[test]

@@ -7,6 +7,7 @@ mod acceptance;
 mod attestations;
 pub(crate) mod corrections;
 pub(super) mod delivery;
+mod gaps;
 pub(super) mod stalls;
 
 use crate::outbox::Outbox;
@@ -46,6 +47,8 @@ pub(crate) struct Trust {
     contradicted: Recent<(NodeId, Hash)>,
     /// The branches, by chapter and shard, that were checked because a verified peer passed them on.
     relayed: Recent<(u64, ShardId, Option<u16>)>,
+    /// Whether a checkpoint was accepted without the one before it.
+    has_gap: bool,
     deliveries: Deliveries,
     attestations: Attestations,
 }

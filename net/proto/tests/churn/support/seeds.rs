@@ -43,7 +43,7 @@ const REGRESSIONS: &[(&str, &[u64])] = &[
     ("results_without_a_lease_are_ignored_in_every_placement", &[8_057_068_886, 8_057_068_888]),
     ("a_short_first_chapter_catches_peers_that_train_nothing", &[8_099_631_029]),
     ("observers_get_the_model", &[7_094_427_642]),
-    ("peers_that_train_nothing_spoil_nothing", &[7_446_406_397]),
+    ("peers_that_train_nothing_spoil_nothing", &[4_641_052_914, 7_446_406_397]),
 ];
 
 #[expect(clippy::disallowed_methods, reason = "the environment names the seeds")]
