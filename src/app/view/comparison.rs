@@ -1,11 +1,10 @@
 //! A comparison of runs as a table in text, and as CSV.
 
-use console::{Alignment, measure_text_width, pad_str};
-
+use super::layout::Table;
 use crate::{
     data::{Spreadsheet, counted, listed_names},
     events::{ComparedGroup, ComparedRun, Comparison, score_in_words},
-    text::{shown, thousands},
+    text::thousands,
 };
 
 const LEVEL_MARK: &str = "~";
@@ -15,10 +14,9 @@ pub(crate) fn table(comparison: &Comparison, all_runs: bool) -> String {
     let Comparison { varied, groups, runs, metric, .. } = comparison;
     let flags = Vec::from_iter(varied.iter().filter(|flag| *flag != "seed"));
     let score = |value: Option<f64>| value.map_or("-".to_owned(), |it| score_in_words(metric, it));
-    let mut header = Vec::from_iter(flags.iter().map(|flag| (*flag).clone()));
-    header.extend(["runs", "validation", "spread", "test", "best run", ""].map(str::to_owned));
+    let figures = ["runs", "validation", "spread", "test", "best run", ""];
 
-    let mut rows = vec![header];
+    let mut table = Table::new(flags.iter().map(|flag| flag.as_str()).chain(figures), "runs");
     for group @ ComparedGroup { settings, scored, .. } in groups {
         let mut row = Vec::from_iter(
             flags.iter().map(|flag| settings.get(*flag).cloned().unwrap_or_default()),
@@ -34,32 +32,16 @@ pub(crate) fn table(comparison: &Comparison, all_runs: bool) -> String {
                 .map_or("-".to_owned(), |id| id.chars().take(8).collect()),
         );
         row.push(if group.within_noise { LEVEL_MARK } else { "" }.to_owned());
-        rows.push(row);
+        table.push(row);
     }
 
     let mut lines = vec![comparison.progress_in_words()];
-    lines.extend(aligned(&rows, flags.len()));
+    lines.extend(table.plain_lines());
     let listed =
         runs.iter().filter(|run| all_runs || (run.validation.is_none() && run.state != "waiting"));
     lines.extend(listed.map(|run| run_line(run, Some(metric))));
     lines.extend(verdict(comparison));
     lines.join("\n")
-}
-
-/// The first `words` columns are set to the left.
-fn aligned(rows: &[Vec<String>], words: usize) -> Vec<String> {
-    let width = |column: usize| {
-        rows.iter().map(|row| measure_text_width(&shown(&row[column]))).max().unwrap_or(0)
-    };
-    let widths = Vec::from_iter((0..rows[0].len()).map(width));
-    let line = |row: &Vec<String>| {
-        let cells = row.iter().enumerate().map(|(column, cell)| {
-            let side = if column < words { Alignment::Left } else { Alignment::Right };
-            pad_str(&shown(cell), widths[column], side, None).into_owned()
-        });
-        Vec::from_iter(cells).join("  ").trim_end().to_owned()
-    };
-    rows.iter().map(line).collect()
 }
 
 /// A run's state or scores, and its machines. Without a `metric`, the scores are plain numbers.

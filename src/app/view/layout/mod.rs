@@ -1,6 +1,6 @@
 //! The layout for terminals: labelled lines, progress bars and tables.
 //!
-//! Rule: it escapes what it is given. Pipes never get its output, because scripts read theirs.
+//! Rule: it escapes what it is given. Pipes get no styles, wrapping or cut cells, because scripts read them.
 
 mod runs;
 
@@ -137,20 +137,24 @@ const MIN_COLUMN_WIDTH: usize = 10;
 
 /// Columns of words, and then columns of figures, under a header.
 #[derive(Debug)]
-pub(crate) struct Table<const N: usize> {
+pub(crate) struct Table {
     word_columns: usize,
     /// The first row is the header.
-    rows: Vec<[String; N]>,
+    rows: Vec<Vec<String>>,
 }
 
-impl<const N: usize> Table<N> {
-    pub(crate) fn new(header: [&str; N], first_figure: &str) -> Self {
-        let word_columns = header.iter().take_while(|name| **name != first_figure).count();
-        Self { word_columns, rows: vec![header.map(str::to_owned)] }
+impl Table {
+    pub(crate) fn new<'a>(header: impl IntoIterator<Item = &'a str>, first_figure: &str) -> Self {
+        let header = Vec::from_iter(header.into_iter().map(|name| shown(name).into_owned()));
+        let word_columns = header.iter().take_while(|name| *name != first_figure).count();
+        Self { word_columns, rows: vec![header] }
     }
 
-    pub(crate) fn push(&mut self, row: [String; N]) {
-        self.rows.push(row.map(|cell| shown(&cell).into_owned()));
+    /// Adds a row. Cells beyond the header are left out.
+    pub(crate) fn push(&mut self, row: impl IntoIterator<Item = String>) {
+        let mut cells = Vec::from_iter(row.into_iter().map(|cell| shown(&cell).into_owned()));
+        cells.resize(self.rows[0].len(), String::new());
+        self.rows.push(cells);
     }
 
     /// Prints the table, unless it has only a header.
@@ -160,11 +164,16 @@ impl<const N: usize> Table<N> {
         }
     }
 
-    fn widths(&self, columns: usize) -> [usize; N] {
-        let mut widths = std::array::from_fn(|column| {
+    /// The lines of the table, without styles, and with no cell cut short. A pipe may get these.
+    pub(crate) fn plain_lines(&self) -> impl Iterator<Item = String> {
+        self.lines(usize::MAX).map(|line| line.trim_end().to_owned())
+    }
+
+    fn widths(&self, columns: usize) -> Vec<usize> {
+        let mut widths = Vec::from_iter((0..self.rows[0].len()).map(|column| {
             self.rows.iter().map(|row| measure_text_width(&row[column])).max().unwrap_or(0)
-        });
-        let total = widths.iter().sum::<usize>() + GAP * (N - 1);
+        }));
+        let total = widths.iter().sum::<usize>() + GAP * widths.len().saturating_sub(1);
         for _ in columns..total {
             match widths[..self.word_columns].iter_mut().max() {
                 Some(widest) if *widest > MIN_COLUMN_WIDTH => *widest -= 1,
@@ -174,17 +183,22 @@ impl<const N: usize> Table<N> {
         widths
     }
 
-    fn render(&self, columns: usize) -> String {
+    fn lines(&self, columns: usize) -> impl Iterator<Item = String> {
         let widths = self.widths(columns);
-        let mut text = String::new();
-        for (number, row) in self.rows.iter().enumerate() {
+        self.rows.iter().map(move |row| {
             let cells = row.iter().enumerate().map(|(column, cell)| {
                 let side =
                     if column < self.word_columns { Alignment::Left } else { Alignment::Right };
                 pad_str(&without_middle(cell, widths[column]), widths[column], side, None)
                     .into_owned()
             });
-            let line = style(Vec::from_iter(cells).join(&" ".repeat(GAP)));
+            Vec::from_iter(cells).join(&" ".repeat(GAP))
+        })
+    }
+
+    fn render(&self, columns: usize) -> String {
+        let mut text = String::new();
+        for (number, line) in self.lines(columns).map(style).enumerate() {
             text += &format!("{}\n", if number == 0 { line.bold() } else { line });
         }
         text

@@ -91,7 +91,7 @@ impl RunRow {
     }
 }
 
-pub(crate) fn run_table(runs: impl IntoIterator<Item = RunRow>) -> Table<7> {
+pub(crate) fn run_table(runs: impl IntoIterator<Item = RunRow>) -> Table {
     let mut table =
         Table::new(["ID", "NAME", "STATE", "PROGRESS", "ACCURACY", "MACHINES", "AGE"], "PROGRESS");
     for run in runs {
