@@ -404,13 +404,32 @@ impl Guard {
         has_secret: bool,
         has_allow_list: bool,
     ) -> Result<(), StoreError> {
-        let folder = store.join(RUNS).join(run.to_string());
+        Self::check_in(&store.join(RUNS).join(run.to_string()), has_secret, has_allow_list)
+    }
+
+    /// Refuses if `folder` has the marker of a guard that is not given.
+    #[cfg(feature = "net")]
+    pub(crate) fn check_in(
+        folder: &Path,
+        has_secret: bool,
+        has_allow_list: bool,
+    ) -> Result<(), StoreError> {
         for (guard, is_given, flag) in Self::with_flags(has_secret, has_allow_list) {
-            if !is_given && guard.is_recorded_in(&folder) {
+            if !is_given && guard.is_recorded_in(folder) {
                 return Err(StoreError::Locked { flag, file: folder.join(guard.name()) });
             }
         }
         Ok(())
+    }
+
+    /// The names of the marker files for the guards that are given.
+    #[cfg(feature = "net")]
+    pub(crate) fn markers(
+        has_secret: bool,
+        has_allow_list: bool,
+    ) -> impl Iterator<Item = &'static str> {
+        let guards = Self::with_flags(has_secret, has_allow_list).into_iter();
+        guards.filter_map(|(guard, is_given, _)| is_given.then_some(guard.name()))
     }
 
     /// Records the guards that are given, and refuses if one that the run had is missing. `siblings` also

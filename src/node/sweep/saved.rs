@@ -26,7 +26,7 @@ use crate::{
     },
     env::Env,
     store::{
-        StoreError,
+        Guard, StoreError,
         kept::{
             catalogue::{Entry, Role, Scope},
             helped::HelpedRuns,
@@ -118,17 +118,11 @@ impl Saved {
         has_secret: bool,
         has_allow_list: bool,
     ) -> Result<(), StoreError> {
-        for (name, flag, is_given) in [
-            ("needs-secret", "--secret", has_secret),
-            ("needs-allow-list", "--allow", has_allow_list),
-        ] {
-            let file = self.0.join(name);
-            if is_given {
-                // A folder that cannot be written keeps no sweep to resume.
-                drop(create_private_folder(&self.0).and_then(|()| replace_private(&file, b"")));
-            } else if file.exists() {
-                return Err(StoreError::Locked { flag, file });
-            }
+        Guard::check_in(&self.0, has_secret, has_allow_list)?;
+        for marker in Guard::markers(has_secret, has_allow_list) {
+            // A folder that cannot be written keeps no sweep to resume.
+            let file = self.0.join(marker);
+            drop(create_private_folder(&self.0).and_then(|()| replace_private(&file, b"")));
         }
         Ok(())
     }
