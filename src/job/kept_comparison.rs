@@ -29,20 +29,26 @@ use crate::{
     },
 };
 
+/// Whether `name` means several kept runs. It scores nothing.
+pub(crate) fn means_several_runs(env: &Env, name: &str) -> bool {
+    kept_runs(env).iter().filter(|run| is_named(env, run, name)).count() > 1
+}
+
+fn is_named(env: &Env, run: &KeptRun, name: &str) -> bool {
+    is_meant(&run.id().to_string(), Summary::of(env, run).name.as_deref(), Some(name))
+}
+
 /// Compares all kept runs that have one of these names or id prefixes.
 pub(crate) fn compare_kept(env: &Env, names: &[String]) -> Result<Comparison, JoinError> {
     let env = &env.remembering_data();
     let mut runs = kept_runs(env);
     runs.reverse();
-    let is_named = |run: &KeptRun, name: &String| {
-        is_meant(&run.id().to_string(), Summary::of(env, run).name.as_deref(), Some(name))
-    };
-    if let Some(name) = names.iter().find(|name| !runs.iter().any(|run| is_named(run, name))) {
+    if let Some(name) = names.iter().find(|name| !runs.iter().any(|run| is_named(env, run, name))) {
         return Err(JoinError::NoRun(format!(
             "no sweep and no kept run is called {name}, or begins with that; `ffp2p runs` lists them"
         )));
     }
-    runs.retain(|run| names.iter().any(|name| is_named(run, name)));
+    runs.retain(|run| names.iter().any(|name| is_named(env, run, name)));
     if runs.len() > MAX_RUNS
         || runs.iter().any(|run| metric_of(&run.spec) != metric_of(&runs[0].spec))
     {

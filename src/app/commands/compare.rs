@@ -14,7 +14,7 @@ use crate::{
     },
     env::Env,
     events::{Comparison, Event},
-    job::compare_kept,
+    job::{compare_kept, means_several_runs},
     node::{JoinError, joining::network::Online, sweep::looking::find_sweep},
     store::kept::choice::check_run,
 };
@@ -27,31 +27,22 @@ pub(super) fn run(args: CompareArgs) -> Result<(), CommandError> {
     let site =
         args.dashboard.as_ref().map(|address| Site::start(address.as_deref())).transpose()?;
 
-    // A name that several kept runs have needs no search for a sweep.
-    let kept = (!args.names.is_empty()).then(|| compare_kept(env, &args.names));
-    if args.names.len() > 1
-        || kept.as_ref().is_some_and(|kept| kept.as_ref().is_ok_and(|it| it.runs.len() > 1))
-    {
-        let comparison = kept.transpose()?;
-        return comparison.map_or(Ok(()), |comparison| show(&args, site, || comparison.clone()));
+    let asked = args.names.first().map(String::as_str);
+    if args.names.len() <= 1 && !asked.is_some_and(|name| means_several_runs(env, name)) {
+        let mut network = args.network.visitor()?;
+        let online = Online::start(env, &network)?;
+        let search = unlocking(&mut network, async |network| find_sweep(env, network, asked).await);
+        if let Some(member) = online.block_on(search)? {
+            return show(&args, site, || member.comparison());
+        }
     }
 
-    let mut network = args.network.visitor()?;
-    let online = Online::start(env, &network)?;
-    let asked = args.names.first().map(String::as_str);
-    let sweep = online
-        .block_on(unlocking(&mut network, async |network| find_sweep(env, network, asked).await))?;
-    match (sweep, kept) {
-        (Some(member), _) => show(&args, site, || member.comparison()),
-        (None, Some(kept)) => {
-            let comparison = kept?;
-            show(&args, site, || comparison.clone())
-        }
-        (None, None) => {
-            let text = "no sweep was found, here or on the network; start one with `ffp2p sweep`, or name kept runs";
-            Err(JoinError::NoRun(text.to_owned()).into())
-        }
+    if asked.is_none() {
+        let text = "no sweep was found, here or on the network; start one with `ffp2p sweep`, or name kept runs";
+        return Err(JoinError::NoRun(text.to_owned()).into());
     }
+    let comparison = compare_kept(env, &args.names)?;
+    show(&args, site, || comparison.clone())
 }
 
 /// Prints the comparison. With a page, it then keeps that current until the user ends the command.
