@@ -114,25 +114,29 @@ mod tests {
 
     #[test]
     fn a_peer_that_missed_a_chapter_waits_for_the_verdicts_of_holders() {
-        let waiting = |steps: &[u64]| {
+        let waiting = |steps: &[u64], is_paused| {
             let plan = by_chapter(RunPlan { epoch_steps: 20, ..chain(1, 20, 10) });
             let config = Config { audit_percent: 5, ..Config::default() };
             let mut scene = Scene::with(Role::Worker, plan, config);
             scene.meet_all(&[A]);
             scene.known.note_verdict(A, true);
+            scene.known.pause(is_paused);
             scene.learn(A, steps.iter().map(|step| checkpoint(0, *step)));
             scene.hold([checkpoint(0, 20)]);
             scene.known.learn_score(score(1), &mut scene.out);
             let is_told = told(&mut scene, &mut Completion::default()).is_some();
             (!is_told).then_some(scene)
         };
-        assert!(waiting(&[10, 20]).is_none(), "nothing was missed");
+        assert!(waiting(&[10, 20], false).is_none(), "nothing was missed");
+        assert!(waiting(&[10, 20], true).is_some(), "a paused peer checks nothing");
 
-        let mut scene = waiting(&[20]).unwrap();
+        let mut scene = waiting(&[20], false).unwrap();
+        scene.hear(A, Heartbeat { complete: true, basis: 7, ..heartbeat() });
+        assert_eq!(told(&mut scene, &mut Completion::default()), None, "A has corrected it");
         scene.hear(A, Heartbeat { complete: true, held: vec![checkpoint(0, 20)], ..heartbeat() });
         assert!(told(&mut scene, &mut Completion::default()).is_some());
 
-        let mut scene = waiting(&[20]).unwrap();
+        let mut scene = waiting(&[20], false).unwrap();
         scene.wait(600_000);
         assert!(scene.known.workers().next().is_some());
         assert!(told(&mut scene, &mut Completion::default()).is_some(), "the wait is bounded");

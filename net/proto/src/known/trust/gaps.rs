@@ -1,12 +1,12 @@
-//! Chapters that this peer has missed, and so could not check.
+//! Chapters that this peer could not check.
 //!
 //! A verified peer passes on a stranger's result while it is still checking it. Whoever has the chapter's start checks
-//! it too. Whoever lacks the start can only wait for that peer's verdict.
+//! it too. A peer that lacks the start, or is paused, can only wait for that peer's verdict.
 //!
-//! Rule: a peer that has missed a chapter reports no model that a verified holder may still correct.
+//! Rule: such a peer reports no model that a verified peer may still correct, or has corrected.
 
-use crate::Checkpoint;
 use crate::known::Known;
+use crate::{Checkpoint, Role};
 
 /// The longest wait for the verdicts of other peers, ms. A verified peer could claim to check for ever.
 const MAX_WAIT_MS: u64 = 600_000;
@@ -18,16 +18,25 @@ impl Known {
         self.trust.has_gap |= self.checkpoints.latest_step(checkpoint.shard) < start;
     }
 
-    /// Whether the final `model` may rest on a missed result that one of its holders is still checking.
+    /// Whether the final `model` may rest on an unchecked result whose verdict has not arrived here.
     pub(crate) fn awaits_verdicts(&self, model: &[Checkpoint]) -> bool {
         let has_waited = self.own.complete.is_some_and(|at| self.now.since(at) >= MAX_WAIT_MS);
-        if !self.trust.has_gap || !self.checks_others() || has_waited {
+        let could_check_all = !self.trust.has_gap && self.can_audit();
+        if could_check_all || !self.checks_others() || has_waited {
             return false;
+        }
+        // A correction whose start was missed is recomputed without an open case.
+        if self.own.audits.is_urgent {
+            return true;
         }
 
         let entries = model.iter().filter_map(|end| self.checkpoints.at(end.shard, end.step));
         let holders = Vec::from_iter(entries.flat_map(|entry| entry.holders.iter().copied()));
-        self.workers()
-            .any(|(id, member)| !member.complete && self.is_verified(id) && holders.contains(&id))
+        self.members.iter().any(|(id, member)| {
+            let is_checking = !member.complete && holders.contains(&id);
+            let has_corrected = member.basis != self.basis();
+            let is_auditor = member.role == Role::Worker && member.heard && !member.leaving;
+            is_auditor && self.is_verified(id) && (is_checking || has_corrected)
+        })
     }
 }
