@@ -2,6 +2,8 @@
 
 use std::{fs, path::Path};
 
+use ffp2p::ff::{Key, Purpose};
+
 use super::features::{backbone_and_photos, on, write_many_photos};
 use crate::support::{Node, Outcome, events, said};
 
@@ -59,6 +61,36 @@ fn answers_outlive_a_kill_and_a_sorted_folder_can_be_trained_on() {
     fs::rename(sorted, folder.join("sorted/_unsure").join(odd)).unwrap();
     let said = output(folder, "train --data=sorted --image-size=8 --epochs=1");
     assert!(said.contains("2 classes: cat, dog") && !said.contains("origins"), "{said}");
+}
+
+#[test]
+#[ignore = "needs the published weights in FFP2P_WEIGHTS: run by .ci/run"]
+fn noise_that_jpeg_removes_makes_no_training_photo_unfamiliar() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let mut stream = Key::new(1, Purpose::Data).stream();
+    let mut write_photo = |name: &str, colour: [u32; 3], noise: u32| {
+        let pixels = (0..3 * 96 * 96).map(|at| (colour[at % 3] + stream.below(noise)) as u8);
+        fs::create_dir_all(folder.join(name).parent().unwrap()).unwrap();
+        let mut encoder = png::Encoder::new(fs::File::create(folder.join(name)).unwrap(), 96, 96);
+        encoder.set_color(png::ColorType::Rgb);
+        encoder.write_header().unwrap().write_image_data(&Vec::from_iter(pixels)).unwrap();
+    };
+    for number in 0..24 {
+        let colour = [116 + number % 2 * 20, 106 + number, 116];
+        write_photo(&format!("walls/{}/{number}.png", number % 2), colour, 9);
+    }
+    write_photo("snow.png", [0; 3], 256);
+
+    let weights = Path::new(&std::env::var("FFP2P_WEIGHTS").unwrap()).join("resnet18.tv_in1k");
+    let models = folder.join("desk/ffp2p/models");
+    fs::create_dir_all(&models).unwrap();
+    fs::copy(weights, models.join("resnet18.safetensors")).unwrap();
+    output(folder, "train walls --features=resnet18-i8 --jpeg-photos=true --epochs=1 --out=model");
+    output(folder, "predict model walls/0/0.png walls/0/2.png snow.png --top=2 --out=answers.csv");
+    let lines = lines_of(folder, "answers.csv");
+    let marks = Vec::from_iter(lines[1..].iter().map(|line| line.rsplit(',').next().unwrap()));
+    assert_eq!(marks, ["false", "false", "true"]);
 }
 
 #[test]

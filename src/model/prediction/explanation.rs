@@ -104,9 +104,9 @@ impl Model {
             })
         });
         let images = [image.clone()].into_iter().chain(variants).collect();
-        let Answered { samples, quick_samples, probabilities: answers } =
-            classifier.answer(images, pool);
-        let prediction = classifier.prediction(samples.row(0), answers.row(0).to_vec());
+        let answered = classifier.answer(images, pool);
+        let prediction = classifier.prediction(&answered, 0);
+        let Answered { samples, quick_samples, probabilities: answers, .. } = answered;
         let sample = quick_samples.unwrap_or(samples).row(0).to_vec();
         let odds = |at: usize| log_odds(answers.row(at), prediction.label);
         let losses: Vec<f32> = (1..answers.nrows()).map(|at| odds(0) - odds(at)).collect();

@@ -42,6 +42,7 @@ impl DecodedImage {
 
 /// Each field has a row for each image.
 pub(super) struct Answered {
+    pub(super) photos: Vec<Vec<u8>>,
     pub(super) samples: Images,
     pub(super) quick_samples: Option<Images>,
     pub(super) probabilities: Array2<f32>,
@@ -84,9 +85,12 @@ impl<M: Deref<Target = Model> + Sync> ImageClassifier<M> {
 
     /// Fast answers see photos as the training did. Precise ones agree with exported models, which have no JPEG encoder.
     fn is_jpeg(&self) -> bool {
+        self.fidelity == Fidelity::Fast && self.was_trained_on_jpeg()
+    }
+
+    fn was_trained_on_jpeg(&self) -> bool {
         let spec = &self.model.spec;
-        self.fidelity == Fidelity::Fast
-            && spec.quick_backbone().is_some_and(BackboneId::is_jpeg)
+        spec.quick_backbone().is_some_and(BackboneId::is_jpeg)
             && (!spec.form.is_fine_tuning() || spec.named_settings().jpeg_bytes.is_some())
     }
 
@@ -167,27 +171,42 @@ impl<M: Deref<Target = Model> + Sync> ImageClassifier<M> {
     }
 
     pub(super) fn answer(&self, images: Vec<DecodedImage>, pool: &Pool) -> Answered {
-        let (own, for_quick): (Vec<_>, Vec<_>) =
+        let (photos, for_quick): (Vec<_>, Vec<_>) =
             images.into_iter().map(|image| (image.pixels, image.for_quick)).unzip();
-        let samples = self.reader.samples(&own, self.fidelity, pool);
+        let samples = self.reader.samples(&photos, self.fidelity, pool);
         let own = self.model.own_probabilities(&self.env, &samples, self.fidelity, pool);
         let Some((quick, reader)) = &self.quick else {
-            return Answered { samples, quick_samples: None, probabilities: own };
+            return Answered { photos, samples, quick_samples: None, probabilities: own };
         };
         let features = reader.samples(&for_quick, self.fidelity, pool);
         let of_quick = quick.model().probabilities_in(&self.env, &features, pool);
         Answered {
+            photos,
             samples,
             quick_samples: Some(features),
             probabilities: weighted_mean(own, &of_quick, quick.percent()),
         }
     }
 
-    pub(super) fn prediction(&self, sample: &[u8], probabilities: Vec<f32>) -> Prediction {
+    /// The prediction for the image in this row.
+    pub(super) fn prediction(&self, answered: &Answered, row: usize) -> Prediction {
+        let is_out_of_distribution = self.reader.is_out_of_distribution(answered.samples.row(row))
+            && !self.is_familiar_as_jpeg(&answered.photos[row]);
         Prediction {
-            is_out_of_distribution: self.reader.is_out_of_distribution(sample),
-            ..self.model.prediction(probabilities)
+            is_out_of_distribution,
+            ..self.model.prediction(answered.probabilities.row(row).to_vec())
         }
+    }
+
+    /// JPEG smooths fine noise, so a detector that has seen only JPEG files may reject even a training photo's exact pixels.
+    fn is_familiar_as_jpeg(&self, photo: &[u8]) -> bool {
+        if !self.was_trained_on_jpeg() || self.is_jpeg() {
+            return false;
+        }
+        let [_, side, _] = self.measures();
+        let photo = decode_jpeg_input(&encode_jpeg_input(photo, side), side);
+        let samples = self.reader.samples(&[photo], Fidelity::Fast, &Pool::new(1));
+        !self.reader.is_out_of_distribution(samples.row(0))
     }
 
     pub(super) fn predict(&self, images: Vec<DecodedImage>, pool: &Pool) -> Vec<Prediction> {
@@ -195,10 +214,9 @@ impl<M: Deref<Target = Model> + Sync> ImageClassifier<M> {
     }
 
     pub(super) fn predictions(&self, answered: &Answered, pool: &Pool) -> Vec<Prediction> {
-        let Answered { samples, probabilities, .. } = answered;
-        let rows = Vec::from_iter(samples.rows().zip(probabilities.rows()));
-        // The detector of a tuned model runs a network.
-        pool.map(&rows, |(sample, row)| self.prediction(sample, row.to_vec()))
+        let rows = Vec::from_iter(0..answered.photos.len());
+        // The detector may run a network.
+        pool.map(&rows, |row| self.prediction(answered, *row))
     }
 
     pub(super) fn predict_one(&self, image: DecodedImage) -> Prediction {
