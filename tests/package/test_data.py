@@ -59,6 +59,7 @@ def test_classes_give_the_model_of_the_command(labels, trained):
         ["two\nlines", "['x']"],
         [-1, 0, 1, -999],
         [2**70, 3],
+        [1, 2**63 + 1, 2**63 + 2],
         [1, "1", None.__class__],
         [(1, 2), (3, 4)],
         [datetime.date(2024, 1, 1), datetime.date(2020, 5, 5)],
@@ -82,6 +83,20 @@ def test_whole_numbers_stay_numbers(wrap):
     y = wrap(codes) if wrap is list else pd.Series(wrap(codes))
     ffp2p.Classifier(epochs=30, tune=np.False_).fit(X, y).save("model.safetensors")
     assert ffp2p.load("model.safetensors").score(X, codes) == ffp2p.Classifier(epochs=30).fit(X, y).score(X, y) == 1
+
+
+@pytest.mark.parametrize(("labels", "loaded"), [([1, 2**63 + 1, 2**63 + 2], None), ([(1, 2), (3, 4)], ["(1, 2)", "(3, 4)"])])
+def test_a_saved_label_is_itself_or_its_text(labels, loaded):
+    X, codes = clusters(len(labels))
+    ffp2p.Classifier(epochs=1).fit(X, [labels[code] for code in codes]).save("model.safetensors")
+    assert ffp2p.load("model.safetensors").classes_.tolist() == (loaded or labels)
+
+
+def test_the_booleans_of_a_file_stay_booleans():
+    X, codes = clusters(2)
+    frame = pd.DataFrame(X).add_prefix("x")
+    frame.assign(sold=codes == 1).to_parquet("table.parquet")
+    assert ffp2p.Classifier(epochs=30).fit("table.parquet").score(frame, codes == 1) == 1
 
 
 def test_a_declared_type_of_label_survives():
@@ -127,6 +142,10 @@ def test_several_labels_keep_their_form():
     model = ffp2p.Classifier(epochs=30).fit(X, frame)
     assert model.classes_.tolist() == ["a, b", 7, "never"]
     assert model.predict(X).dtype == bool and np.array_equal(model.predict(X), frame)
+
+    alike = pd.DataFrame({1: codes == 0, "1": codes == 1, "cafe\u0301": codes == 2})
+    answers = ffp2p.Classifier(epochs=30).fit(X, alike).predict_frame(X)
+    assert np.array_equal(answers.iloc[:, 1:] > 0.5, alike)
 
     lists = [[[], ["x;y"], ["x;y", "z"]][code] for code in codes]
     model = ffp2p.Classifier(epochs=30).fit(X, lists)

@@ -104,6 +104,28 @@ def test_a_secret_is_in_no_text_or_pickle():
         assert not any("horse" in text for text in shown)
     with pytest.raises(ffp2p.SettingsError, match="FFP2P_SECRET"):
         pickle.loads(pickle.dumps(model)).fit(DIGITS)
+    for secret in (np.int64(123456), bytearray(b"123456")):
+        assert "123456" not in repr(ffp2p.Classifier(secret=secret))
+
+
+def test_a_secret_is_on_no_command_line(houses):
+    model = ffp2p.Regressor(epochs=1).fit(houses[["area"]], houses.price)
+    for call in (model.predict, model.sweep):
+        with pytest.raises(ffp2p.SettingsError) as refusal:
+            call(houses[["area"]], secret=WORD)
+        assert "horse" not in str(refusal.value)
+
+
+def test_a_shared_prediction_keeps_the_allow_list(houses, monkeypatch, capsys):
+    model = ffp2p.Regressor(epochs=1).fit(houses[["area"]], houses.price)
+    # This program only says what it was given.
+    Path("echo").write_text('#!/bin/sh\necho "$@" >words; exit 1\n')
+    Path("echo").chmod(0o755)
+    monkeypatch.setenv("FFP2P_PROGRAM", os.path.abspath("echo"))
+    with pytest.raises(ffp2p.Ffp2pError):
+        model.set_params(share=True, allow="ours.txt", swarm="lab").predict(houses[["area"]], share_texts=True)
+    assert {"--allow=ours.txt", "--swarm=lab"} <= set(Path("words").read_text().split())
+    assert "only the machines in the allow list" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("method", ["fit", "sweep"])

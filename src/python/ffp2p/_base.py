@@ -97,6 +97,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
 
         Returns a row for each run, the best first. `validation` has chosen the winner, so only `test` is its fair score.
         """
+        _refuse_secret(vary)
         if "random_state" in vary:
             vary["seed"] = vary.pop("random_state")
         vary = {name: list(values) if pd.api.types.is_list_like(values) else [values] for name, values in vary.items()}
@@ -268,22 +269,24 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         [filler] = distinct([FILLER], names)
         return samples.write(folder, {filler: pa.repeat(True, samples.count)}, names)
 
-    def _announce_sharing(self, options: Mapping[str, Any]) -> str | None:
-        """If the `options` let other machines answer, says which, and returns the secret."""
+    def _announce_sharing(self, options: Mapping[str, Any]) -> tuple[dict[str, Any], str | None]:
+        """If the `options` let other machines answer, says which, and returns the network's settings and the secret."""
         if not (options.get("share_photos") or options.get("share_texts")):
-            return None
+            return {}, None
         if not self.share:
             raise SettingsError("this sends the samples to other machines; set share=True to allow that")
+        network = {name: options.get(name, self._settings.get(name)) for name in NETWORK_SETTINGS}
         secret = self._secret()
-        who = _admitted(options, secret) or "all machines on this network"
+        who = _admitted(network, secret) or "all machines on this network"
         Watcher(False, None).tell(f"{who} can help, and they get the model and the samples")
-        return secret
+        return network, secret
 
     def _ask(self, X: Any, flag: str, options: Mapping[str, Any]) -> tuple[NDArray[Any], Any]:
         """The array that this flag of `predict` writes, and the index of its rows."""
         check_is_fitted(self)
         samples = None if is_path(X) else Samples(X, wants_photos=not self._columns)
-        secret = self._announce_sharing(options)
+        _refuse_secret(options)
+        network, secret = self._announce_sharing(options)
         files: list[str] = []
         failures: list[str] = []
         warnings: list[str] = []
@@ -300,7 +303,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
             source = Path(X).expanduser() if samples is None else self._write_inputs(samples, folder)
             settings = {"threads": self._threads(), "date_order": self._settings.get("date_order"), **options}
             # With `outputs`, the program prints no line for each row.
-            settings |= {"outputs": folder / "outputs.npy", flag: folder / f"{flag}.npy"}
+            settings |= {**network, "outputs": folder / "outputs.npy", flag: folder / f"{flag}.npy"}
             explain = partial(samples.explain, folder=folder) if samples else str
             try:
                 paths = ["--", str(self._write_model(folder)), str(source)]
@@ -319,6 +322,12 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         if is_polars(X):
             return sys.modules["polars"].from_pandas(frame)
         return frame if index is None else frame.set_axis(index)
+
+
+def _refuse_secret(options: Mapping[str, Any]) -> None:
+    """Options become the command line, which other users can read."""
+    if "secret" in options:
+        raise SettingsError("`secret` is no option of a call; give it to the estimator")
 
 
 def _admitted(settings: Mapping[str, Any], secret: str | None) -> str | None:

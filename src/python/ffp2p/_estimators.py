@@ -52,7 +52,12 @@ class Classifier(ClassifierMixin, Estimator):  # type: ignore[misc]
             confidences = {"confidence": probabilities.max(axis=1)}
         else:
             answers = pd.Series(labels.lists(probabilities >= threshold))
-            confidences = {f"confidence_{it}": probabilities[:, at] for at, it in enumerate(labels.classes)}
+            confidences = {}
+            for label, column in zip(labels.classes, probabilities.T, strict=True):
+                name = f"confidence_{label}"
+                while name in confidences:
+                    name += "_"
+                confidences[name] = column
         return self._frame(X, {"prediction": answers.mask(np.isnan(outputs[:, 0])), **confidences}, index)
 
     def _encode_target(self, y: Any, name: str, taken: list[str]) -> tuple[Any, dict[str, pa.Array], dict[str, Any]]:
@@ -72,7 +77,8 @@ class Classifier(ClassifierMixin, Estimator):  # type: ignore[misc]
         super()._set_model(model, facts, target)
 
     def _extras(self) -> dict[str, Any]:
-        labels = {"classes": self.classes_.tolist(), "names": self._labels.names, "form": self._labels.form}
+        classes = [it if isinstance(it, str | int | float) else str(it) for it in self.classes_.tolist()]
+        labels = {"classes": classes, "names": self._labels.names, "form": self._labels.form}
         return {**super()._extras(), "labels": labels}
 
 

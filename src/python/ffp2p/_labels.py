@@ -29,7 +29,9 @@ def _key(name: str) -> object:
 def as_array(labels: list[Any]) -> NDArray[Any]:
     """An array that changes no label, as NumPy would do with mixed types."""
     labels = [label.item() if isinstance(label, np.number | np.bool_) else label for label in labels]
-    if {type(label) for label in labels} in ({int}, {float}, {bool}):
+    types = {type(label) for label in labels}
+    # NumPy turns whole numbers into floats if some are beyond int64.
+    if types in ({float}, {bool}) or (types == {int} and np.array(labels).dtype.kind != "f"):
         return np.array(labels)
     return np.fromiter(labels, dtype=object, count=len(labels))
 
@@ -67,7 +69,10 @@ class Labels:
     def from_names(cls, names: list[str], is_multilabel: bool) -> "Labels":
         """For a model that was trained on files."""
         are_whole = all(re.fullmatch(r"0|-?[1-9][0-9]{0,17}", name) for name in names)
-        classes = as_array([int(name) for name in names] if are_whole else names)
+        labels: list[Any] = [int(name) for name in names] if are_whole else list(names)
+        if {name.lower() for name in names} == {"false", "true"} and len(names) == 2:
+            labels = [name.lower() == "true" for name in names]
+        classes = as_array(labels)
         return cls(classes, names, "lists" if is_multilabel else "class")
 
     def places(self, found: list[str]) -> list[int]:
@@ -132,7 +137,7 @@ def _is_matrix(rows: Any) -> bool:
 def _encode_matrix(y: pd.DataFrame, taken: list[str]) -> tuple[Labels, dict[str, pa.Array]]:
     if not y.isin([0, 1]).all(axis=None):
         raise DataError("Unknown label type: several columns of y may hold only 0 and 1; train a model for each")
-    names = distinct((it if isinstance(it, str) else f"label {it}" for it in y.columns), taken)
+    names = distinct((unicodedata.normalize("NFC", it) if isinstance(it, str) else f"label {it}" for it in y.columns), taken)
     matrix = y.to_numpy()
     columns = {name: pa.array(matrix[:, at].astype(np.int8)) for at, name in enumerate(names)}
     return Labels(as_array(y.columns.tolist()), names, "matrix", matrix.dtype), columns

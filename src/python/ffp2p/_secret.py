@@ -1,5 +1,6 @@
 """A secret that no `repr` or pickle reveals."""
 
+import numbers
 import os
 
 from ._errors import SettingsError
@@ -31,6 +32,6 @@ class Secret:
 
 def hidden(secret: object) -> object:
     """Anything that can be a secret as a `Secret`. scikit-learn wants other values back as they are."""
-    if isinstance(secret, bytes):
-        return Secret(os.fsdecode(secret))
-    return Secret(str(secret)) if isinstance(secret, str | int) else secret
+    if isinstance(secret, bytes | bytearray):
+        return Secret(os.fsdecode(bytes(secret)))
+    return Secret(str(secret)) if isinstance(secret, str | numbers.Integral) else secret
