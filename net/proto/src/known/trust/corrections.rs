@@ -40,6 +40,11 @@ impl Corrections {
         before.map_or(0, |taken| taken.basis)
     }
 
+    /// Whether a peer with this basis has no correction that is lacking here.
+    pub(crate) fn includes(&self, basis: u64) -> bool {
+        basis == 0 || self.list.iter().any(|taken| taken.basis == basis)
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Correction> {
         self.list.iter().map(|taken| &taken.correction)
     }
@@ -126,9 +131,11 @@ mod tests {
         assert_ne!(first, 0);
         one.add(correction(4, A), 50, true);
         assert!(one.basis(49) == first && one.basis(50) != first);
+        assert!([0, first, one.basis(50)].iter().all(|basis| one.includes(*basis)));
         let mut other = Corrections::default();
         other.add(correction(4, A), 50, true);
         assert_ne!(other.basis(50), one.basis(50), "it rests on another one");
+        assert!(!one.includes(other.basis(50)));
         assert_eq!(
             other.add(correction(1, A), 20, true),
             [checkpoint(0, 40).blob.hash],

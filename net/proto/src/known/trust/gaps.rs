@@ -34,7 +34,7 @@ impl Known {
         let holders = Vec::from_iter(entries.flat_map(|entry| entry.holders.iter().copied()));
         self.members.iter().any(|(id, member)| {
             let is_checking = !member.complete && holders.contains(&id);
-            let has_corrected = member.basis != self.basis();
+            let has_corrected = !self.corrections.includes(member.basis);
             let is_auditor = member.role == Role::Worker && member.heard && !member.leaving;
             is_auditor && self.is_verified(id) && (is_checking || has_corrected)
         })
