@@ -122,9 +122,12 @@ def test_a_shared_prediction_keeps_the_allow_list(houses, monkeypatch, capsys):
     Path("echo").write_text('#!/bin/sh\necho "$@" >words; exit 1\n')
     Path("echo").chmod(0o755)
     monkeypatch.setenv("FFP2P_PROGRAM", os.path.abspath("echo"))
+    with pytest.raises(ffp2p.SettingsError, match="share=True"):
+        model.predict(houses[["area"]], **{"share-texts": True})
+    model.set_params(share=True, allow="ours.txt", listen="127.0.0.1:0", **{"no-mdns": True})
     with pytest.raises(ffp2p.Ffp2pError):
-        model.set_params(share=True, allow="ours.txt", swarm="lab").predict(houses[["area"]], share_texts=True)
-    assert {"--allow=ours.txt", "--swarm=lab"} <= set(Path("words").read_text().split())
+        model.predict(houses[["area"]], share_texts=True)
+    assert {"--allow=ours.txt", "--listen=127.0.0.1:0", "--no-mdns"} <= set(Path("words").read_text().split())
     assert "only the machines in the allow list" in capsys.readouterr().err
 
 

@@ -27,7 +27,7 @@ from ._watcher import Watcher
 
 # These flags belong to the calls themselves.
 RESERVED = ("data", "out", "json", "dry_run", "vary", "alone")
-NETWORK_SETTINGS = ("peer", "swarm", "no_mdns", "rendezvous", "allow")
+NETWORK_SETTINGS = ("peer", "swarm", "no_mdns", "rendezvous", "allow", "listen")
 
 
 @contextmanager
@@ -152,7 +152,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         return max(1, (os.cpu_count() or 1) + 1 + self.n_jobs)
 
     def _given(self) -> dict[str, Any]:
-        given = {name.replace("-", "_"): value for name, value in self._settings.items() if value is not None}
+        given = _normalized(self._settings)
         if reserved := [name for name in RESERVED if name in given]:
             raise SettingsError(f"`{reserved[0]}` is no setting here; give the data to `fit`, and a file to `save`")
         seed = self.random_state
@@ -275,7 +275,8 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
             return {}, None
         if not self.share:
             raise SettingsError("this sends the samples to other machines; set share=True to allow that")
-        network = {name: options.get(name, self._settings.get(name)) for name in NETWORK_SETTINGS}
+        given = {**_normalized(self._settings), **options}
+        network = {name: given.get(name) for name in NETWORK_SETTINGS}
         secret = self._secret()
         who = _admitted(network, secret) or "all machines on this network"
         Watcher(False, None).tell(f"{who} can help, and they get the model and the samples")
@@ -285,6 +286,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         """The array that this flag of `predict` writes, and the index of its rows."""
         check_is_fitted(self)
         samples = None if is_path(X) else Samples(X, wants_photos=not self._columns)
+        options = _normalized(options)
         _refuse_secret(options)
         network, secret = self._announce_sharing(options)
         files: list[str] = []
@@ -322,6 +324,11 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         if is_polars(X):
             return sys.modules["polars"].from_pandas(frame)
         return frame if index is None else frame.set_axis(index)
+
+
+def _normalized(settings: Mapping[str, Any]) -> dict[str, Any]:
+    """The settings that have a value. Their names may be spelt as flags."""
+    return {name.replace("-", "_"): value for name, value in settings.items() if value is not None}
 
 
 def _refuse_secret(options: Mapping[str, Any]) -> None:
