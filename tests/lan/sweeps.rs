@@ -186,6 +186,8 @@ fn an_idle_machine_joins_a_long_last_run() {
     owner
         .wait_for("a team", |event| is_on("training", OWNER)(event) && is_on("training", 1)(event));
 
+    // On busy cores, the whole run takes longer than one wait may.
+    owner.wait_for("half of the run", |event| event["percent"].as_u64() >= Some(50));
     let found = owner.wait("comparison");
     assert_eq!(owner.end(), 0);
     assert_are_runs_of_train(&machines, ALONE, &words[..3], &found);
