@@ -131,7 +131,7 @@ mod tests {
         assert!(waiting(&[10, 20], true).is_some(), "a paused peer checks nothing");
 
         let mut scene = waiting(&[20], false).unwrap();
-        scene.hear(A, Heartbeat { complete: true, basis: 7, ..heartbeat() });
+        scene.hear(A, Heartbeat { basis: 7, ..heartbeat() });
         assert_eq!(told(&mut scene, &mut Completion::default()), None, "A has corrected it");
         scene.hear(A, Heartbeat { complete: true, held: vec![checkpoint(0, 20)], ..heartbeat() });
         assert!(told(&mut scene, &mut Completion::default()).is_some());

@@ -396,6 +396,7 @@ impl Auditor {
 
     pub(crate) fn view(&self, known: &Known) -> AuditsView {
         let is_urgent = self.under_way.is_some() && !self.are_all_random(known);
+        let claim = self.trial.as_ref().and_then(|trial| trial.claim.as_ref());
         AuditsView {
             sources: self.sources(known),
             is_open: !self.cases.is_empty(),
@@ -404,6 +405,7 @@ impl Auditor {
                 && (!is_urgent || self.can_leave_training(known)),
             is_urgent,
             has_suspects: self.has_suspects(),
+            tries_correction: claim.is_some_and(|(peer, _)| known.is_verified(*peer)),
             is_full: self.is_full(),
             counts: self.counts,
         }

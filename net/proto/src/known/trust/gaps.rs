@@ -25,18 +25,18 @@ impl Known {
         if could_check_all || !self.checks_others() || has_waited {
             return false;
         }
-        // A correction whose start was missed is recomputed without an open case.
-        if self.own.audits.is_urgent {
+        if self.own.audits.tries_correction {
             return true;
         }
 
         let entries = model.iter().filter_map(|end| self.checkpoints.at(end.shard, end.step));
         let holders = Vec::from_iter(entries.flat_map(|entry| entry.holders.iter().copied()));
         self.members.iter().any(|(id, member)| {
-            let is_checking = !member.complete && holders.contains(&id);
             let has_corrected = !self.corrections.includes(member.basis);
             let is_auditor = member.role == Role::Worker && member.heard && !member.leaving;
-            is_auditor && self.is_verified(id) && (is_checking || has_corrected)
+            // A complete peer has sent its corrections, and this one may have no use for them.
+            let may_object = !member.complete && (has_corrected || holders.contains(&id));
+            is_auditor && self.is_verified(id) && may_object
         })
     }
 }

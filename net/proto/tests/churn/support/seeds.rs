@@ -39,7 +39,10 @@ const REGRESSIONS: &[(&str, &[u64])] = &[
     ),
     ("anything_goes", &[6_341_747_940, 8_366_546_981, 8_449_386_092]),
     ("crashes", &[5_364_720_543]),
-    ("a_forged_checkpoint_is_found_out", &[6_702_875_477, 6_702_875_493, 7_588_807_286]),
+    (
+        "a_forged_checkpoint_is_found_out",
+        &[5_009_854_615, 5_009_854_689, 6_702_875_477, 6_702_875_493, 7_588_807_286],
+    ),
     ("results_without_a_lease_are_ignored_in_every_placement", &[8_057_068_886, 8_057_068_888]),
     ("a_short_first_chapter_catches_peers_that_train_nothing", &[8_099_631_029]),
     ("observers_get_the_model", &[7_094_427_642]),
