@@ -16,6 +16,7 @@ from ._base import Estimator
 from ._errors import DataError, SettingsError
 from ._labels import Labels, as_array, encode
 from ._program import Event, last_event
+from ._samples import unused
 
 
 class Classifier(ClassifierMixin, Estimator):  # type: ignore[misc]
@@ -54,10 +55,7 @@ class Classifier(ClassifierMixin, Estimator):  # type: ignore[misc]
             answers = pd.Series(labels.lists(probabilities >= threshold))
             confidences = {}
             for label, column in zip(labels.classes, probabilities.T, strict=True):
-                name = f"confidence_{label}"
-                while name in confidences:
-                    name += "_"
-                confidences[name] = column
+                confidences[unused(f"confidence_{label}", confidences)] = column
         return self._frame(X, {"prediction": answers.mask(np.isnan(outputs[:, 0])), **confidences}, index)
 
     def _encode_target(self, y: Any, name: str, taken: list[str]) -> tuple[Any, dict[str, pa.Array], dict[str, Any]]:

@@ -4,7 +4,7 @@ import os
 import re
 import shutil
 import sys
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -34,15 +34,20 @@ def is_polars(X: object) -> bool:
     return polars is not None and isinstance(X, polars.DataFrame | polars.Series)
 
 
+def unused(name: str, taken: Container[str]) -> str:
+    """`name`, with underscores added until it is not taken."""
+    while name in taken:
+        name += "_"
+    return name
+
+
 def distinct(names: Iterable[object], taken: Iterable[str] = ()) -> list[str]:
     """Names as the program reads them: trimmed, not empty, all different, and without the comma of its flags."""
     used = set(taken)
     found = []
     for name in names:
         text = str(name).encode(errors="replace").decode().replace(",", ";")
-        text = text.strip().removeprefix("__index_") or "unnamed"
-        while text in used:
-            text += "_"
+        text = unused(text.strip().removeprefix("__index_") or "unnamed", used)
         used.add(text)
         found.append(text)
     return found
