@@ -29,8 +29,8 @@ use crate::{
     },
 };
 
-/// Whether `name` means several kept runs. It scores nothing.
-pub(crate) fn means_several_runs(env: &Env, name: &str) -> bool {
+/// Whether `name` matches several kept runs. It scores nothing.
+pub(crate) fn matches_several_runs(env: &Env, name: &str) -> bool {
     kept_runs(env).iter().filter(|run| is_named(env, run, name)).count() > 1
 }
 

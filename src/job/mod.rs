@@ -20,7 +20,7 @@ use crate::{
 };
 
 #[cfg(feature = "cli")]
-pub(crate) use kept_comparison::{compare_kept, means_several_runs};
+pub(crate) use kept_comparison::{compare_kept, matches_several_runs};
 pub use options::Job;
 #[cfg(feature = "cli")]
 pub(crate) use preparation::check_out_room;

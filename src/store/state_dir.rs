@@ -404,12 +404,12 @@ impl Guard {
         has_secret: bool,
         has_allow_list: bool,
     ) -> Result<(), StoreError> {
-        Self::check_in(&store.join(RUNS).join(run.to_string()), has_secret, has_allow_list)
+        Self::check_folder(&store.join(RUNS).join(run.to_string()), has_secret, has_allow_list)
     }
 
     /// Refuses if `folder` has the marker of a guard that is not given.
     #[cfg(feature = "net")]
-    pub(crate) fn check_in(
+    pub(crate) fn check_folder(
         folder: &Path,
         has_secret: bool,
         has_allow_list: bool,

@@ -14,7 +14,7 @@ use crate::{
     },
     env::Env,
     events::{Comparison, Event},
-    job::{compare_kept, means_several_runs},
+    job::{compare_kept, matches_several_runs},
     node::{JoinError, joining::network::Online, sweep::looking::find_sweep},
     store::kept::choice::check_run,
 };
@@ -28,7 +28,7 @@ pub(super) fn run(args: CompareArgs) -> Result<(), CommandError> {
         args.dashboard.as_ref().map(|address| Site::start(address.as_deref())).transpose()?;
 
     let asked = args.names.first().map(String::as_str);
-    if args.names.len() <= 1 && !asked.is_some_and(|name| means_several_runs(env, name)) {
+    if args.names.len() <= 1 && !asked.is_some_and(|name| matches_several_runs(env, name)) {
         let mut network = args.network.visitor()?;
         let online = Online::start(env, &network)?;
         let search = unlocking(&mut network, async |network| find_sweep(env, network, asked).await);

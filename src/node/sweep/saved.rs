@@ -118,7 +118,7 @@ impl Saved {
         has_secret: bool,
         has_allow_list: bool,
     ) -> Result<(), StoreError> {
-        Guard::check_in(&self.0, has_secret, has_allow_list)?;
+        Guard::check_folder(&self.0, has_secret, has_allow_list)?;
         for marker in Guard::markers(has_secret, has_allow_list) {
             // A folder that cannot be written keeps no sweep to resume.
             let file = self.0.join(marker);

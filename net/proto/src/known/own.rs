@@ -100,8 +100,8 @@ pub(crate) struct AuditsView {
     pub(crate) is_urgent: bool,
     /// Whether a first result is being checked, here or by its witnesses.
     pub(crate) has_suspects: bool,
-    /// Whether a verified peer's correction is on trial. That is no open case, because its starts were never seen here.
-    pub(crate) tries_correction: bool,
+    /// Whether a verified peer's correction is being checked from checkpoints never seen here. `is_open` excludes that.
+    pub(crate) is_checking_correction: bool,
     /// Whether there is no room for another case.
     pub(crate) is_full: bool,
     pub(crate) counts: Audits,

@@ -405,7 +405,7 @@ impl Auditor {
                 && (!is_urgent || self.can_leave_training(known)),
             is_urgent,
             has_suspects: self.has_suspects(),
-            tries_correction: claim.is_some_and(|(peer, _)| known.is_verified(*peer)),
+            is_checking_correction: claim.is_some_and(|(peer, _)| known.is_verified(*peer)),
             is_full: self.is_full(),
             counts: self.counts,
         }

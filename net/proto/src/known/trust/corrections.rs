@@ -40,7 +40,7 @@ impl Corrections {
         before.map_or(0, |taken| taken.basis)
     }
 
-    /// Whether a peer with this basis has no correction that is lacking here.
+    /// Whether this list has every correction of a peer with this basis.
     pub(crate) fn includes(&self, basis: u64) -> bool {
         basis == 0 || self.list.iter().any(|taken| taken.basis == basis)
     }

@@ -25,7 +25,7 @@ impl Known {
         if could_check_all || !self.checks_others() || has_waited {
             return false;
         }
-        if self.own.audits.tries_correction {
+        if self.own.audits.is_checking_correction {
             return true;
         }
 
