@@ -48,3 +48,8 @@ def test_flags_are_parameters():
     copy = clone(model).set_params(dropout=0.1)
     assert (copy.epochs, copy.dropout, "dropout" in model.get_params()) == (4, 0.1, False)
     assert repr(copy) == "Regressor(dropout=0.1, epochs=4)" and "dropout" in copy._repr_html_()
+
+
+def test_a_setting_may_be_spelt_as_its_flag():
+    model = ffp2p.Regressor(**{"date-order": "dmy"}).set_params(**{"head-lr": 0.1})
+    assert repr(clone(model)) == "Regressor(date_order='dmy', head_lr=0.1)"

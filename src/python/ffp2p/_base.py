@@ -61,9 +61,10 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         self.n_jobs = n_jobs
         self.verbose = verbose
         self.callback = callback
-        self._settings = settings
+        self._settings = {_keyword(name): value for name, value in settings.items()}
 
     def __setattr__(self, name: str, value: object) -> None:
+        name = _keyword(name)
         if name != name.strip("_") or name in self._get_param_names() or hasattr(type(self), name):
             super().__setattr__(name, hidden(value) if name == "secret" else value)
         else:
@@ -275,7 +276,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
             return {}, None
         if not self.share:
             raise SettingsError("this sends the samples to other machines; set share=True to allow that")
-        given = {**_normalized(self._settings), **options}
+        given = {**self._settings, **options}
         network = {name: given.get(name) for name in NETWORK_SETTINGS}
         secret = self._secret()
         who = _admitted(network, secret) or "all machines on this network"
@@ -326,9 +327,14 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         return frame if index is None else frame.set_axis(index)
 
 
+def _keyword(name: str) -> str:
+    """A setting's name, which may be spelt as its flag."""
+    return name.replace("-", "_")
+
+
 def _normalized(settings: Mapping[str, Any]) -> dict[str, Any]:
-    """The settings that have a value. Their names may be spelt as flags."""
-    return {name.replace("-", "_"): value for name, value in settings.items() if value is not None}
+    """The settings that have a value."""
+    return {_keyword(name): value for name, value in settings.items() if value is not None}
 
 
 def _refuse_secret(options: Mapping[str, Any]) -> None:
