@@ -62,6 +62,7 @@ impl Completion {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::known::own::AuditsView;
     use crate::outbox::Effect;
     use crate::testing::{
         A, Scene, by_chapter, chain, checkpoint, heartbeat, score, with_feedback,
@@ -135,6 +136,15 @@ mod tests {
         assert_eq!(told(&mut scene, &mut Completion::default()), None, "A has corrected it");
         scene.hear(A, Heartbeat { complete: true, held: vec![checkpoint(0, 20)], ..heartbeat() });
         assert!(told(&mut scene, &mut Completion::default()).is_some());
+        let audits = AuditsView { is_checking_correction: true, ..AuditsView::default() };
+        scene.known.publish_audits(audits);
+        assert_eq!(told(&mut scene, &mut Completion::default()), None, "A's correction may hold");
+
+        let mut scene = waiting(&[10, 20], true).unwrap();
+        scene.known.pause(false);
+        assert!(told(&mut scene, &mut Completion::default()).is_some());
+        scene.known.note_restart();
+        assert_eq!(told(&mut scene, &mut Completion::default()), None, "its audits are forgotten");
 
         let mut scene = waiting(&[20], false).unwrap();
         scene.wait(600_000);

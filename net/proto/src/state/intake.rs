@@ -149,6 +149,7 @@ impl State {
     }
 
     fn on_restored(&mut self, checkpoint: Checkpoint) {
+        self.known.note_restart();
         self.known.restore(checkpoint, &mut self.out);
         if self.known.held_at(checkpoint.step).is_some() {
             self.auditor.restored(self.known.plan().chapter_ending(checkpoint.step) + 1);

@@ -1,7 +1,7 @@
 //! Chapters that this peer could not check.
 //!
 //! A verified peer passes on a stranger's result while it is still checking it. Whoever has the chapter's start checks
-//! it too. A peer that lacks the start, or is paused, can only wait for that peer's verdict.
+//! it too. A peer that lacks the start, was restarted or is paused can only wait for that peer's verdict.
 //!
 //! Rule: such a peer reports no model that a verified peer may still correct, or has corrected.
 
@@ -16,6 +16,11 @@ impl Known {
     pub(in crate::known) fn note_gap(&mut self, checkpoint: &Checkpoint) {
         let start = self.plan.chapter_start(self.plan.chapter_ending(checkpoint.step));
         self.trust.has_gap |= self.checkpoints.latest_step(checkpoint.shard) < start;
+    }
+
+    /// The store does not say which of its checkpoints were checked.
+    pub(crate) fn note_restart(&mut self) {
+        self.trust.has_gap = true;
     }
 
     /// Whether the final `model` may rest on an unchecked result whose verdict has not arrived here.

@@ -47,7 +47,7 @@ pub(crate) struct Trust {
     contradicted: Recent<(NodeId, Hash)>,
     /// The branches, by chapter and shard, that were checked because a verified peer passed them on.
     relayed: Recent<(u64, ShardId, Option<u16>)>,
-    /// Whether a checkpoint was accepted without the one before it.
+    /// Whether a checkpoint was accepted without the one before it, or came from the store.
     has_gap: bool,
     deliveries: Deliveries,
     attestations: Attestations,
