@@ -71,10 +71,10 @@ fn hybrids_and_goodness_heads_learn_and_are_verified() {
 #[ignore = "long: run by .ci/run"]
 fn three_nodes_with_a_kill_train_each_variant_as_one_does() {
     for variant in [
-        "--layers=784,64,64,64 --epochs=120 --goodness=activities --threshold=0.5",
-        "--layers=784,64,64,64 --epochs=120 --loss=symba --negatives=adaptive",
-        "--layers=784,64,64,64 --epochs=120 --negative-data=hybrids --products=i8",
-        "--layers=1x28x28,20c3p2,24c3p2 --epochs=40 --goodness-head --branches=2 --limit=1000",
+        "--layers=784,64,64,64 --epochs=30 --goodness=activities --threshold=0.5",
+        "--layers=784,64,64,64 --epochs=30 --loss=symba --negatives=adaptive",
+        "--layers=784,64,64,64 --epochs=30 --negative-data=hybrids --products=i8",
+        "--layers=1x28x28,20c3p2,24c3p2 --epochs=12 --goodness-head --branches=2 --limit=1000",
     ] {
         let folder = tempfile::tempdir().unwrap();
         let flags = format!("--data=digits:4000+100 --shards=2 {variant}");

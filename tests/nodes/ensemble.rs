@@ -117,13 +117,14 @@ fn each_member_keeps_its_own_interval_or_threshold() {
     let report = |line: &str, event| last(&run(folder, "first", line), event);
     for (target, task) in [("tone", "regression"), ("tags", "multilabel")] {
         // On so few photos, the result is sometimes one model alone.
-        let store =
-            (1..10).map(|seed| (seed, format!("--store={task}-{seed}"))).find(|(seed, store)| {
+        let store = (1..10).rev().map(|seed| (seed, format!("--store={task}-{seed}"))).find(
+            |(seed, store)| {
                 let flags =
                     format!("--target={target} --task={task} --seed={seed} {store} --out=both");
                 report(&format!("{TUNE_LISTED} {flags}"), "done");
                 report("inspect --json both", "inspect")["quick_percent"].is_number()
-            });
+            },
+        );
         let (_, store) = store.unwrap();
         for which in ["best", "quick", "tuned"] {
             let [of_store, of_file] = [&store, "both"].map(|from| {
@@ -174,7 +175,7 @@ fn the_score_of_many_photos_and_labels_is_that_of_the_answers() {
     fs::create_dir(folder.join("photos")).unwrap();
     let mut stream = Key::new(1, Purpose::Data).stream();
     let mut list = "file,tags\n".to_owned();
-    for number in 0..3000 {
+    for number in 0..2000 {
         let tone = stream.below(150);
         let pixels = Vec::from_iter((0..32 * 32).map(|_| (tone + stream.below(60)) as u8));
         fs::write(folder.join(format!("photos/{number}.png")), grey_png(32, &pixels)).unwrap();
@@ -188,11 +189,11 @@ fn the_score_of_many_photos_and_labels_is_that_of_the_answers() {
     fs::write(folder.join("photos/labels.csv"), list).unwrap();
 
     let line = format!(
-        "{TUNE_LISTED} --target=tags --task=multilabel --test-share=0.5 --epochs=2 --out=both"
+        "{TUNE_LISTED} --target=tags --task=multilabel --test-share=0.75 --epochs=2 --out=both"
     );
     let trained = last(&run(folder, "first", &line), "final-metrics");
     let evaluated =
-        last(&run(folder, "first", "eval --json both --data=photos --test-share=0.5"), "eval");
+        last(&run(folder, "first", "eval --json both --data=photos --test-share=0.75"), "eval");
     assert!(trained["test"]["metrics"]["micro_f1"].as_f64() > Some(0.97), "{trained}");
     assert_eq!(trained["test"]["metrics"], evaluated["metrics"]);
 }

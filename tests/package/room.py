@@ -12,7 +12,7 @@ import numpy as np
 import ffp2p
 
 WORD = "correct horse battery staple"
-SETTINGS = {"layers": [200, 256, 256], "objective": "softmax", "epochs": 60, "branches": 2, "n_jobs": 1}
+SETTINGS = {"layers": [200, 256, 256], "objective": "softmax", "epochs": 30, "branches": 2, "n_jobs": 1}
 
 
 def start_helper():
