@@ -126,6 +126,11 @@ impl SampleForm {
         self.table.last().is_some_and(Column::is_free_text)
     }
 
+    /// Whether a column is free text, be it through an encoder or as words.
+    pub(crate) fn reads_text(&self) -> bool {
+        self.table.iter().any(Column::reads_text)
+    }
+
     fn names_what_adapters_need(
         &self,
         NetworkSpec { layers, batch_size, classes, .. }: &NetworkSpec,

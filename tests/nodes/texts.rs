@@ -69,15 +69,16 @@ fn a_model_learns_from_text_and_shows_it_as_text() {
 }
 
 #[test]
-fn without_its_encoder_a_table_trains_as_it_did() {
+fn without_its_encoder_a_table_trains_as_it_did_with_the_earlier_defaults() {
     let folder = tickets(60, 6);
-    let train = |flags: &str| run(folder.path(), format!("{TRAIN} --epochs=1 {flags}").trim());
-    let offline = train("");
+    let train = |flags: &str| run(folder.path(), &format!("{TRAIN} --epochs=1 {flags}"));
+    let offline = train("--defaults=0.7");
     let warning = says("warning: the model will not understand the free text in message");
     assert!(events(&offline.out).iter().any(warning), "{}", offline.out);
     assert!(offline.out.contains("HF_HUB_OFFLINE forbids"), "{}", offline.out);
     for flags in ["--features=none", "--out=m.html"] {
-        assert_eq!(last(&train(flags), "done")["model"], last(&offline, "done")["model"]);
+        let without = train(&format!("--defaults=0.7 {flags}"));
+        assert_eq!(last(&without, "done")["model"], last(&offline, "done")["model"]);
     }
     assert_eq!(train("--layers=1,8").code, 0);
     for (flags, words) in [
@@ -90,6 +91,32 @@ fn without_its_encoder_a_table_trains_as_it_did() {
         let Outcome { code, err, .. } = train(flags);
         assert!(code != 0 && err.contains(words), "{flags}: {err}");
     }
+}
+
+#[test]
+fn without_its_encoder_a_text_is_a_bag_of_words() {
+    let folder = tickets(400, 12);
+    let folder = folder.path();
+    let table = fs::read_to_string(folder.join("tickets.csv")).unwrap();
+    let table = table.replace("\",early", " soon!\",early").replace("\",late", " Overdue\",late");
+    fs::write(folder.join("tickets.csv"), table).unwrap();
+    let succeeded = |line: &str| {
+        let outcome = run(folder, line);
+        assert_eq!(outcome.code, 0, "{line}: {}", outcome.err);
+        outcome
+    };
+
+    let trained = succeeded(&format!("{TRAIN} --epochs=10 --out=m.safetensors"));
+    assert!(events(&trained.out).iter().any(says("message, and sees only its frequent words")));
+    fs::write(folder.join("new.csv"), "message,months\nIt is OVERDUE.,1\nvery-soon,1\n").unwrap();
+    let answers = events(&succeeded("predict m.safetensors new.csv --json").out);
+    assert_eq!([&answers[0]["label"], &answers[1]["label"]], ["late", "early"]);
+    assert!(answers.iter().all(|answer| answer["note"].is_null()), "{answers:?}");
+
+    succeeded("verify m.safetensors --data=tickets.csv");
+    succeeded(&format!("{TRAIN} --epochs=1 --init=m.safetensors --out=m.onnx"));
+    assert!(succeeded("inspect m.safetensors").out.contains(" words)"));
+    assert!(run(folder, "export m.safetensors --out=m.html").err.contains("no tokenizer"));
 }
 
 #[test]

@@ -17,6 +17,9 @@ pub fn composed(name: &str) -> String {
 
 /// A name for comparison: NFKC, in lower case.
 pub fn folded(name: &str) -> String {
+    if name.is_ascii() {
+        return name.to_ascii_lowercase();
+    }
     name.nfkc().flat_map(char::to_lowercase).collect()
 }
 
@@ -32,6 +35,11 @@ pub(crate) fn words(name: &str) -> Vec<String> {
         is_after_small = letter.is_lowercase();
     }
     spaced.split_whitespace().map(folded).collect()
+}
+
+/// Scripts without spaces: Thai, Lao, Burmese, Khmer, Japanese and Chinese.
+pub(crate) fn is_unspaced(letter: char) -> bool {
+    matches!(letter, '\u{e00}'..='\u{109f}' | '\u{1780}'..='\u{17ff}' | '\u{3040}'..='\u{9fff}')
 }
 
 /// Whether a list of words, separated by spaces, has this one.

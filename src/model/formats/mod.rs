@@ -125,7 +125,7 @@ impl FileKind {
                 "only a model of --tune --features resnet18 is an ordinary ResNet-18; leave --format out",
             ));
         }
-        if self == Self::Html && spec.form.has_texts() {
+        if self == Self::Html && spec.form.reads_text() {
             return Err(std::io::Error::other(
                 "a web page has no tokenizer for free text; name an .onnx or .safetensors file, or train with --features none",
             ));

@@ -21,6 +21,8 @@ pub(crate) struct Defaults {
     pub(crate) whole_ensembles: bool,
     /// Whether flips and shifts change a target is judged for every label, and all over the range of a number.
     pub(crate) probes_all_targets: bool,
+    /// Without its encoder, free text is read as a bag of words instead of being left out.
+    pub(crate) bag_of_words: bool,
     pub(crate) photos: PhotoDefaults,
 }
 
@@ -55,6 +57,7 @@ const V06: Defaults = Defaults {
     wide_language_survey: false,
     whole_ensembles: false,
     probes_all_targets: false,
+    bag_of_words: false,
     photos: PhotoDefaults {
         short_lora: true,
         adjust_logits: true,
@@ -80,6 +83,7 @@ const V07: Defaults = Defaults {
     wide_language_survey: true,
     whole_ensembles: false,
     probes_all_targets: false,
+    bag_of_words: false,
     photos: PhotoDefaults {
         tuning_margin: false,
         stateless_lora: true,
@@ -95,6 +99,7 @@ const V08: Defaults = Defaults {
     rules: Rules::Current,
     whole_ensembles: true,
     probes_all_targets: true,
+    bag_of_words: true,
     photos: PhotoDefaults { jpeg_features: true, ..V07.photos },
     ..V07
 };

@@ -1,6 +1,6 @@
 //! The stages of a table, which may have free text.
 //!
-//! Rule: a table that can train without its text does so if the encoder cannot be had, unless a flag asks for the text.
+//! Rule: if the encoder cannot be had, a table with other inputs trains all the same, unless a flag asks for the text.
 //! A lack of disk space or memory is always an error.
 
 use super::{fallback::UnlessCancelled as _, request::Request, work::Work};
@@ -127,6 +127,20 @@ fn read_without_texts(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<
     detailed
 }
 
+/// Reads `table` again. One of nothing but text mostly fails, because words alone are far worse than an encoder.
+fn read_without_encoder(
+    request: &Request<'_>,
+    work: &mut dyn Work<'_>,
+    table: &Data,
+) -> Result<Data, DataError> {
+    let has_other_inputs = !Column::before_texts(table.table()).is_empty();
+    if !has_other_inputs || !request.settings().resolved_defaults().bag_of_words {
+        return read_without_texts(request, work);
+    }
+    let hints = Hints { text: TextColumns::Detected, is_bag_of_words: true, ..request.hints(true) };
+    work.read(&request.data.with_hints(hints))
+}
+
 /// Refuses `--tune` for a table. Only the rows tell whether it has free text, for which there is better advice.
 pub(super) fn refuse_tuning(
     request: &Request<'_>,
@@ -140,7 +154,7 @@ pub(super) fn refuse_tuning(
     Err(if has_texts { FeaturesError::TextNotTunable } else { FeaturesError::NotImages }.into())
 }
 
-/// Fetches the encoder for the table's free text. If that is missing, the table may be read again without its text.
+/// Fetches the encoder for the table's free text. If that is missing, the table may be read again.
 pub(super) fn fetch_encoder(
     request: &Request<'_>,
     work: &mut dyn Work<'_>,
@@ -161,13 +175,14 @@ pub(super) fn fetch_encoder(
         Err(missing @ FeaturesError::Missing { .. }) => missing,
         Err(error) => return Err(error.into()),
     };
-    // A table of nothing but text cannot be read without it.
     if !requires_texts(request)
-        && let Ok(without) = read_without_texts(request, work).unless_cancelled()?
+        && let Ok(without) = read_without_encoder(request, work, &table).unless_cancelled()?
     {
         let columns = listed_names(&Column::text_names(table.table()));
+        let has_words = without.table().iter().any(Column::reads_text);
+        let instead = if has_words { ", and sees only its frequent words" } else { "" };
         work.note(format!(
-            "warning: the model will not understand the free text in {columns}, because {missing}"
+            "warning: the model will not understand the free text in {columns}{instead}, because {missing}"
         ));
         work.show(&without, false);
         return Ok(Rows { table: without, encoder: None });

@@ -84,7 +84,7 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
 fn report_saved(args: &ExportArgs, model: &Model, format: FileKind, mut sink: Box<dyn EventSink>) {
     let lacks_backbone =
         format == FileKind::Safetensors && model.spec.pretrained_weights().is_some();
-    let complete = if model.spec.form.has_texts() { ".onnx" } else { ".onnx or .html" };
+    let complete = if model.spec.form.reads_text() { ".onnx" } else { ".onnx or .html" };
     let file = args.out.display().to_string();
     if layout::is_wanted(args.json, args.verbose) {
         // This prints its lines, and removes its bar.

@@ -215,6 +215,9 @@ fn input(column: &[Column]) -> String {
     if column[0].is_free_text() {
         return format!("{} (free text)", shown(&column[0].name));
     }
+    if column[0].word().is_some() {
+        return format!("{} ({})", shown(&column[0].name), counted(column.len(), "word"));
+    }
     let texts: Vec<String> = column
         .iter()
         .filter_map(|input| input.text.clone())

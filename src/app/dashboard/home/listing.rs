@@ -104,9 +104,9 @@ pub(super) fn overview(session: &Session) -> Value {
 
 /// A column of the table, from the inputs that it gives.
 fn column(inputs: &[Column]) -> Value {
-    let categories: Vec<_> =
-        Column::before_texts(inputs).iter().filter_map(|input| input.text.as_ref()).collect();
-    json!({ "name": Column::source(inputs), "categories": categories, "is_text": inputs[0].is_free_text() })
+    let others = inputs.iter().filter(|input| !input.reads_text());
+    let categories: Vec<_> = others.filter_map(|input| input.text.as_ref()).collect();
+    json!({ "name": Column::source(inputs), "categories": categories, "is_text": inputs[0].reads_text() })
 }
 
 fn model(project: &Project, trained: &Trained) -> Value {

@@ -12,6 +12,7 @@
 
 pub(crate) mod dates;
 pub mod json;
+pub(crate) mod words;
 
 use std::ops::RangeInclusive;
 
@@ -38,7 +39,7 @@ const DIGITS: i32 = 4;
 const MAX_MAGNITUDE: f64 = 1e100;
 
 /// One input from a table: a standardised numeric column, one of several ramps that share a column's name, the
-/// indicator of one category, or one feature of a text. Serialised as a JSON array.
+/// indicator of one category or word, or one feature of a text. Serialised as a JSON array.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(from = "Fields", into = "Fields")]
 pub struct Column {
@@ -48,7 +49,8 @@ pub struct Column {
     pub mean: f64,
     /// The difference that becomes 1, above 0: the standard deviation, or an eighth of a ramp.
     pub deviation: f64,
-    /// The category that this input indicates, empty for missing cells. `None` for a numeric column.
+    /// The category that this input indicates, empty for missing cells. `None` for a numeric column. If it begins with
+    /// a space, see [`Column::is_free_text`] and [`Column::word`].
     pub text: Option<String>,
 }
 
@@ -122,7 +124,7 @@ impl Column {
     pub fn in_words(column: &[Self], bytes: &[u8]) -> Option<String> {
         let z_scores = bytes.iter().map(|byte| (f64::from(*byte) - MEAN) / STEPS);
         let mut inputs = column.iter().zip(z_scores);
-        if column.first().filter(|input| !input.is_free_text())?.text.is_some() {
+        if column.first().filter(|input| !input.reads_text())?.text.is_some() {
             let (category, _) = inputs.find(|(_, z_score)| *z_score > 0.0)?;
             return category.text.clone();
         }

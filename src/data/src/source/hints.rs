@@ -38,6 +38,8 @@ pub struct Hints {
     pub ignored: Vec<String>,
     /// The columns of a table that are free text, unless a model's inputs decide that.
     pub text: TextColumns,
+    /// Whether free text gives an input for each frequent word, rather than waiting for an encoder.
+    pub is_bag_of_words: bool,
     /// Whether a table gets ramps, dates and its most frequent categories. Programs that name the width of their
     /// first layer rely on one input for each number.
     pub is_detailed: bool,
@@ -142,6 +144,7 @@ impl Hints {
             is_federated: _,
             fast_decode: _,
             text: _,
+            is_bag_of_words: _,
             declared,
             is_untyped: _,
             number_size: _,

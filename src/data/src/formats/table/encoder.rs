@@ -8,7 +8,7 @@ use super::{
     sheet::Sheet,
 };
 use crate::{
-    column::{Column, dates::DatePart},
+    column::{Column, dates::DatePart, words::words_in},
     error::DataError,
     label::vocabulary::count_filled,
     limits::threads,
@@ -45,6 +45,7 @@ enum Kind {
     Numbers(Scale),
     Date(DatePart),
     Categories(Categories),
+    Words,
     FreeText,
 }
 
@@ -109,6 +110,7 @@ impl<'a> Encoder<'a> {
                         Kind::Date(part.in_order(order))
                     }
                     (None, Some(_)) if inputs[0].is_free_text() => Kind::FreeText,
+                    (None, Some(_)) if inputs[0].word().is_some() => Kind::Words,
                     (None, Some(_)) => Kind::Categories(Categories::of(inputs)),
                     (None, None) => Kind::Numbers(Scale::of(sheet, column, inputs, hints)),
                 };
@@ -166,6 +168,14 @@ impl<'a> Encoder<'a> {
                     Column::push_number(inputs, None, bytes);
                     continue;
                 }
+                Kind::Words => {
+                    let words = words_in(self.sheet.text(row, column));
+                    for input in inputs {
+                        let is_present = input.word().is_some_and(|word| words.contains(word));
+                        bytes.push(input.byte(Some(f64::from(is_present))));
+                    }
+                    continue;
+                }
                 Kind::Categories(categories) => {
                     let start = bytes.len();
                     let found = self.category(row, column, inputs, categories);
@@ -213,7 +223,7 @@ impl<'a> Encoder<'a> {
                 Kind::Date(part) => {
                     clipped(inputs, rows.filter_map(|row| part.read(sheet.cell(row, column))?))
                 }
-                Kind::FreeText => continue,
+                Kind::Words | Kind::FreeText => continue,
                 Kind::Categories(known) => {
                     let rows =
                         rows.filter(|row| self.category(*row, column, inputs, known).is_none());

@@ -85,7 +85,7 @@ impl Expected {
         let flags = if inputs.is_empty() { &hints.label_columns[..] } else { &[] };
         Self {
             names: names.chain([named, flags].concat()).collect(),
-            text_names: [&Column::text_names(inputs), named].concat(),
+            text_names: [&Column::names_read_as_text(inputs), named].concat(),
             texts: categories.chain(classes).cloned().collect(),
             label: hints.label.clone(),
             targets: label.map_or_else(|| targets(hints), |name| vec![name.to_owned()]),

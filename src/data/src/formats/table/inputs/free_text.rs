@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::{
     column::dates::DatePart,
     label::vocabulary::{count_filled, is_id},
-    text::{has_word, words},
+    text::{has_word, is_unspaced, words},
 };
 
 /// Cells that are examined, and characters of each.
@@ -34,11 +34,6 @@ const TEXT_HEADERS: &str = "text texts message body content comment comments rev
     headline summary question query sentence utterance tweet note notes feedback nachricht betreff beschreibung texto texte";
 const OTHER_HEADERS: &str = "name names firstname lastname fullname surname username author authors customer company \
     address street city location path filepath file filename folder url link useragent agent adresse nombre nom 姓名 地址";
-
-/// Scripts without spaces: Thai, Lao, Burmese, Khmer, Japanese and Chinese.
-fn is_unspaced(letter: char) -> bool {
-    matches!(letter, '\u{e00}'..='\u{109f}' | '\u{1780}'..='\u{17ff}' | '\u{3040}'..='\u{9fff}')
-}
 
 fn is_path(cell: &str) -> bool {
     let first = cell.split(' ').next().unwrap_or_default();

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     cancelled::Cancelled,
-    column::{Column, Distribution, dates::DatePart, json},
+    column::{Column, Distribution, dates::DatePart, json, words},
     error::DataError,
     limits::{self, MAX_PIXELS, threads},
     source::hints::Hints,
@@ -89,8 +89,11 @@ pub(super) fn fit(
         label,
         &unused,
         |column| match &sheet.names()[column] {
-            name if texts.contains(name) => Ok(vec![Profile::FreeText { name: name.clone() }]),
-            _ => profiles(sheet, column, &sample, hints),
+            name if !texts.contains(name) => profiles(sheet, column, &sample, hints),
+            name if hints.is_bag_of_words => {
+                Profile::of_words(name, sample.some.iter().map(|&row| sheet.text(row, column)))
+            }
+            name => Ok(vec![Profile::FreeText { name: name.clone() }]),
         },
         watch,
     )?;
@@ -327,6 +330,11 @@ enum Profile {
         name: String,
         texts: Vec<String>,
     },
+    /// The most frequent come first.
+    Words {
+        name: String,
+        words: Vec<String>,
+    },
     FreeText {
         name: String,
     },
@@ -388,6 +396,14 @@ impl Profile {
         Ok(Self::Categories { name: name.to_owned(), texts })
     }
 
+    fn of_words<'a>(name: &str, texts: impl Iterator<Item = &'a str>) -> Fitted<Self> {
+        let words = words::frequent(texts, MIN_ROWS);
+        if words.is_empty() {
+            return Err("no word is frequent");
+        }
+        Ok(vec![Self::Words { name: name.to_owned(), words }])
+    }
+
     fn inputs(&self, detail: Detail) -> Vec<Column> {
         match self {
             Self::Numbers { standardised, .. } if detail.ramps < 2 => vec![standardised.clone()],
@@ -395,6 +411,10 @@ impl Profile {
                 distribution.ramps(&standardised.name, detail.ramps)
             }
             Self::FreeText { name } => vec![Column::placeholder(name)],
+            Self::Words { name, words } => {
+                let kept = words.iter().take(detail.categories);
+                kept.map(|word| Column::from_word(name, word)).collect()
+            }
             Self::Categories { name, texts } => {
                 let mut kept: Vec<_> = texts.iter().take(detail.categories).collect();
                 kept.sort();

@@ -31,7 +31,7 @@ pub(in crate::formats::table) fn choose(
     remarks: &mut Vec<Remark>,
 ) -> Result<Vec<String>, DataError> {
     if !inputs.is_empty() {
-        return Ok(Column::text_names(inputs));
+        return Ok(Column::names_read_as_text(inputs));
     }
     let sheet = &table.sheet;
     let is_free = |column: &usize| {
