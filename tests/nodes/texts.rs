@@ -107,16 +107,36 @@ fn without_its_encoder_a_text_is_a_bag_of_words() {
     };
 
     let trained = succeeded(&format!("{TRAIN} --epochs=10 --out=m.safetensors"));
-    assert!(events(&trained.out).iter().any(says("message, and sees only its frequent words")));
+    assert!(events(&trained.out).iter().any(says("message, and sees only the frequent words")));
     fs::write(folder.join("new.csv"), "message,months\nIt is OVERDUE.,1\nvery-soon,1\n").unwrap();
     let answers = events(&succeeded("predict m.safetensors new.csv --json").out);
     assert_eq!([&answers[0]["label"], &answers[1]["label"]], ["late", "early"]);
     assert!(answers.iter().all(|answer| answer["note"].is_null()), "{answers:?}");
 
     succeeded("verify m.safetensors --data=tickets.csv");
+    let layers = last(&trained, "ready")["layers"].clone();
+    let again = succeeded(&format!("{TRAIN} --epochs=10 --layers={}", layers.as_str().unwrap()));
+    assert_eq!(last(&again, "done")["model"], last(&trained, "done")["model"]);
     succeeded(&format!("{TRAIN} --epochs=1 --init=m.safetensors --out=m.onnx"));
     assert!(succeeded("inspect m.safetensors").out.contains(" words)"));
     assert!(run(folder, "export m.safetensors --out=m.html").err.contains("no tokenizer"));
+}
+
+#[test]
+fn a_text_without_frequent_words_still_decides_the_split() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let mut table = "months,message,label\n".to_owned();
+    for row in 0..300_u32 {
+        let stem =
+            String::from_iter([row / 3 % 26, row / 78].map(|at| char::from(b'a' + at as u8)));
+        let message = Vec::from_iter(('a'..='t').map(|end| format!("x{stem}{end}"))).join(" ");
+        table +=
+            &format!("{},{message}{},c{}\n", row % 7, "!".repeat(row as usize % 3), row / 3 % 2);
+    }
+    fs::write(folder.join("tickets.csv"), table).unwrap();
+    last(&run(folder, &format!("{TRAIN} --epochs=1 --out=model")), "done");
+    last(&run(folder, "verify --json model --data=tickets.csv"), "done");
 }
 
 #[test]

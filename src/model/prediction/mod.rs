@@ -106,8 +106,8 @@ pub enum PredictError {
     /// The model reads these columns of free text, which [`Model::predict_text`] takes.
     #[error("this model needs one text for each of these columns: {}", listed_names(.0))]
     NeedsTexts(Vec<String>),
-    /// A text was given to a model without a column of free text.
-    #[error("this model reads no free text; give it what it was trained on")]
+    /// A text was given to a model without a text encoder.
+    #[error("this model has no text encoder; give it what it was trained on")]
     NoText,
     /// A folder, an archive or a table cannot be read.
     #[error(transparent)]

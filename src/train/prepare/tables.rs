@@ -124,21 +124,33 @@ fn read_without_texts(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<
             }
         }
     }
+
+    // The width may count the words that a machine without an encoder has read.
+    if settings.resolved_defaults().bag_of_words && text_conflict(settings).is_none() {
+        let with_words = read_with_words(request, work).unless_cancelled()?;
+        if fits(&with_words) {
+            return with_words;
+        }
+    }
     detailed
 }
 
-/// Reads `table` again. One of nothing but text mostly fails, because words alone are far worse than an encoder.
+fn read_with_words(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Data, DataError> {
+    let hints = Hints { text: TextColumns::Detected, is_bag_of_words: true, ..request.hints(true) };
+    work.read(&request.data.with_hints(hints))
+}
+
+/// Reads `table` again, with its texts as words. That is far worse than an encoder, so it needs other inputs too.
 fn read_without_encoder(
     request: &Request<'_>,
     work: &mut dyn Work<'_>,
     table: &Data,
 ) -> Result<Data, DataError> {
     let has_other_inputs = !Column::before_texts(table.table()).is_empty();
-    if !has_other_inputs || !request.settings().resolved_defaults().bag_of_words {
-        return read_without_texts(request, work);
+    if has_other_inputs && request.settings().resolved_defaults().bag_of_words {
+        return read_with_words(request, work);
     }
-    let hints = Hints { text: TextColumns::Detected, is_bag_of_words: true, ..request.hints(true) };
-    work.read(&request.data.with_hints(hints))
+    read_without_texts(request, work)
 }
 
 /// Refuses `--tune` for a table. Only the rows tell whether it has free text, for which there is better advice.
@@ -180,7 +192,7 @@ pub(super) fn fetch_encoder(
     {
         let columns = listed_names(&Column::text_names(table.table()));
         let has_words = without.table().iter().any(Column::reads_text);
-        let instead = if has_words { ", and sees only its frequent words" } else { "" };
+        let instead = if has_words { ", and sees only the frequent words" } else { "" };
         work.note(format!(
             "warning: the model will not understand the free text in {columns}{instead}, because {missing}"
         ));

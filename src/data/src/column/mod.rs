@@ -35,6 +35,9 @@ const ROUNDS: usize = 8;
 /// Significant digits of the deviation. The mean is rounded to the same place.
 const DIGITS: i32 = 4;
 
+/// Words that stand for a text in a message.
+const MAX_SHOWN_WORDS: usize = 8;
+
 /// Keeps the sum of squares finite.
 const MAX_MAGNITUDE: f64 = 1e100;
 
@@ -124,7 +127,13 @@ impl Column {
     pub fn in_words(column: &[Self], bytes: &[u8]) -> Option<String> {
         let z_scores = bytes.iter().map(|byte| (f64::from(*byte) - MEAN) / STEPS);
         let mut inputs = column.iter().zip(z_scores);
-        if column.first().filter(|input| !input.reads_text())?.text.is_some() {
+        if column.first()?.word().is_some() {
+            let present = inputs.filter(|(_, z_score)| *z_score > 0.0);
+            let words = Vec::from_iter(present.filter_map(|(input, _)| input.word()));
+            return (!words.is_empty())
+                .then(|| words[..words.len().min(MAX_SHOWN_WORDS)].join(" "));
+        }
+        if column.first().filter(|input| !input.is_free_text())?.text.is_some() {
             let (category, _) = inputs.find(|(_, z_score)| *z_score > 0.0)?;
             return category.text.clone();
         }

@@ -7,20 +7,33 @@ use std::{
     collections::{BTreeSet, HashMap},
 };
 
+use unicode_normalization::char::is_combining_mark;
+
 use super::Column;
 use crate::text::{folded, is_unspaced};
 
 /// Precedes the word in [`Column::text`]. No category begins with a space.
 const MARK: &str = " word ";
 
-/// Characters of a text that are read, and bytes of a word.
+/// Characters of a text that are read.
 const MAX_LETTERS: usize = 4000;
+
+/// Longer runs of letters are codes.
 const MAX_WORD_BYTES: usize = 64;
 
 impl Column {
     /// An input that says whether the text in a column has this word.
-    pub(crate) fn from_word(name: &str, word: &str) -> Self {
+    fn from_word(name: &str, word: &str) -> Self {
         Self::indicator(name, &format!("{MARK}{word}"))
+    }
+
+    /// The inputs of a column. Without words it gets one for the empty word, which no text has: a model must still
+    /// say that the column is text, because the split depends on that.
+    pub(crate) fn from_words(name: &str, words: &[String]) -> Vec<Self> {
+        if words.is_empty() {
+            return vec![Self::from_word(name, "")];
+        }
+        words.iter().map(|word| Self::from_word(name, word)).collect()
     }
 
     /// The word whose presence in a text this input indicates, if it is such an input.
@@ -41,12 +54,13 @@ impl Column {
     }
 }
 
-/// The runs of letters and digits, in lower case. In scripts without spaces, each character is a word.
+/// The runs of letters, their marks and digits, in lower case. In scripts without spaces, each character is a word.
 pub(crate) fn words_in(text: &str) -> BTreeSet<String> {
     let start = String::from_iter(text.chars().take(MAX_LETTERS));
     let mut spaced = String::new();
-    for letter in folded(&start).chars() {
-        if !letter.is_alphanumeric() {
+    // The Turkish capital `İ` keeps its dot as a mark in lower case.
+    for letter in folded(&start).replace("i\u{307}", "i").chars() {
+        if !letter.is_alphanumeric() && !is_combining_mark(letter) {
             spaced.push(' ');
         } else if is_unspaced(letter) {
             spaced.extend([' ', letter, ' ']);
@@ -87,6 +101,7 @@ mod tests {
     fn words_are_runs_of_letters_and_digits() {
         let words = |text: &str| Vec::from_iter(words_in(text)).join(" ");
         assert_eq!(words("POS*Café-NOIR 4711, cafe\u{301} ＡＢＣ"), "4711 abc café noir pos");
+        assert_eq!(words("İstanbul, Istanbul: नमस्ते"), "istanbul नमस्ते");
         assert_eq!(words("7月東京 ok"), "7 ok 京 月 東");
         assert_eq!(words(&format!("{} first{}last", "x".repeat(65), " ".repeat(4000))), "first");
     }

@@ -29,6 +29,7 @@ use crate::{
 /// Inputs of one column, at most.
 const MAX_RAMPS: usize = 48;
 const MAX_CATEGORIES: usize = 256;
+const MAX_WORDS: usize = 256;
 
 /// Detail is given up until the inputs fit a spec, and all rows take no more memory than this.
 const MAX_JSON_BYTES: usize = 48 << 10;
@@ -91,7 +92,9 @@ pub(super) fn fit(
         |column| match &sheet.names()[column] {
             name if !texts.contains(name) => profiles(sheet, column, &sample, hints),
             name if hints.is_bag_of_words => {
-                Profile::of_words(name, sample.some.iter().map(|&row| sheet.text(row, column)))
+                let cells = sample.some.iter().map(|&row| sheet.text(row, column));
+                let words = words::frequent(cells, MIN_ROWS);
+                Ok(vec![Profile::Words { name: name.clone(), words }])
             }
             name => Ok(vec![Profile::FreeText { name: name.clone() }]),
         },
@@ -101,17 +104,23 @@ pub(super) fn fit(
     profiles.sort_by_key(|profile| matches!(profile, Profile::FreeText { .. }));
     let count = if sheet.is_sample() { sheet.all_rows() } else { rows.len() };
     let ramps = (count.isqrt() / 4).clamp(2, MAX_RAMPS);
-    let mut detail = Detail { ramps, categories: MAX_CATEGORIES };
+    let words = if hints.is_bag_of_words { MAX_WORDS } else { 0 };
+    let mut detail = Detail { ramps, categories: MAX_CATEGORIES, words };
     loop {
         let inputs: Vec<Column> =
             profiles.iter().flat_map(|profile| profile.inputs(detail)).collect();
         let fits = inputs.len() <= MIN_INPUTS.max(MAX_ENCODED_BYTES / count.max(1))
             && json::max_len(&inputs) <= MAX_JSON_BYTES;
+        // Words are a makeshift, so they go first.
+        if !fits && detail.words > 0 {
+            detail.words = detail.words * 3 / 4;
+            continue;
+        }
         if fits || (detail.ramps < 2 && detail.categories <= FEW_TEXTS / 4) {
             return Ok((inputs, unused));
         }
         let categories = (detail.categories * 3 / 4).max(FEW_TEXTS / 4);
-        detail = Detail { ramps: detail.ramps * 3 / 4, categories };
+        detail = Detail { ramps: detail.ramps * 3 / 4, categories, words: 0 };
     }
 }
 
@@ -316,6 +325,7 @@ struct Detail {
     /// With fewer than two, numbers are standardised.
     ramps: usize,
     categories: usize,
+    words: usize,
 }
 
 /// What a column holds, and the inputs that keep most of it.
@@ -396,14 +406,6 @@ impl Profile {
         Ok(Self::Categories { name: name.to_owned(), texts })
     }
 
-    fn of_words<'a>(name: &str, texts: impl Iterator<Item = &'a str>) -> Fitted<Self> {
-        let words = words::frequent(texts, MIN_ROWS);
-        if words.is_empty() {
-            return Err("no word is frequent");
-        }
-        Ok(vec![Self::Words { name: name.to_owned(), words }])
-    }
-
     fn inputs(&self, detail: Detail) -> Vec<Column> {
         match self {
             Self::Numbers { standardised, .. } if detail.ramps < 2 => vec![standardised.clone()],
@@ -412,8 +414,7 @@ impl Profile {
             }
             Self::FreeText { name } => vec![Column::placeholder(name)],
             Self::Words { name, words } => {
-                let kept = words.iter().take(detail.categories);
-                kept.map(|word| Column::from_word(name, word)).collect()
+                Column::from_words(name, &words[..words.len().min(detail.words)])
             }
             Self::Categories { name, texts } => {
                 let mut kept: Vec<_> = texts.iter().take(detail.categories).collect();
