@@ -117,6 +117,7 @@ fn without_its_encoder_a_text_is_a_bag_of_words() {
     let layers = last(&trained, "ready")["layers"].clone();
     let again = succeeded(&format!("{TRAIN} --epochs=10 --layers={}", layers.as_str().unwrap()));
     assert_eq!(last(&again, "done")["model"], last(&trained, "done")["model"]);
+    assert!(again.out.contains("as words, to fit --layers"), "{}", again.out);
     succeeded(&format!("{TRAIN} --epochs=1 --init=m.safetensors --out=m.onnx"));
     assert!(succeeded("inspect m.safetensors").out.contains(" words)"));
     assert!(run(folder, "export m.safetensors --out=m.html").err.contains("no tokenizer"));

@@ -128,8 +128,10 @@ fn read_without_texts(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<
     // The width may count the words that a machine without an encoder has read.
     if settings.resolved_defaults().bag_of_words && text_conflict(settings).is_none() {
         let with_words = read_with_words(request, work).unless_cancelled()?;
-        if fits(&with_words) {
-            return with_words;
+        let has_other_inputs = |data: &Data| !data.table().iter().all(Column::reads_text);
+        if fits(&with_words) && with_words.as_ref().is_ok_and(has_other_inputs) {
+            let remark = Remark::Other("read the free text as words, to fit --layers".to_owned());
+            return Ok(with_words?.with_remark(Some(remark)));
         }
     }
     detailed
@@ -191,7 +193,7 @@ pub(super) fn fetch_encoder(
         && let Ok(without) = read_without_encoder(request, work, &table).unless_cancelled()?
     {
         let columns = listed_names(&Column::text_names(table.table()));
-        let has_words = without.table().iter().any(Column::reads_text);
+        let has_words = Column::count_words(without.table()) > 0;
         let instead = if has_words { ", and sees only the frequent words" } else { "" };
         work.note(format!(
             "warning: the model will not understand the free text in {columns}{instead}, because {missing}"

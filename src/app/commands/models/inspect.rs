@@ -216,7 +216,11 @@ fn input(column: &[Column]) -> String {
         return format!("{} (free text)", shown(&column[0].name));
     }
     if column[0].word().is_some() {
-        return format!("{} ({})", shown(&column[0].name), counted(column.len(), "word"));
+        return format!(
+            "{} ({})",
+            shown(&column[0].name),
+            counted(Column::count_words(column), "word")
+        );
     }
     let texts: Vec<String> = column
         .iter()

@@ -21,6 +21,9 @@ const MAX_LETTERS: usize = 4000;
 /// Longer runs of letters are codes.
 const MAX_WORD_BYTES: usize = 64;
 
+/// Different words that are counted at a time. Logs and hashes can have millions.
+const MAX_COUNTED: usize = 1 << 18;
+
 impl Column {
     /// An input that says whether the text in a column has this word.
     fn from_word(name: &str, word: &str) -> Self {
@@ -39,6 +42,12 @@ impl Column {
     /// The word whose presence in a text this input indicates, if it is such an input.
     pub fn word(&self) -> Option<&str> {
         self.text.as_deref()?.strip_prefix(MARK)
+    }
+
+    /// How many of these inputs stand for a word.
+    #[doc(hidden)]
+    pub fn count_words(inputs: &[Self]) -> usize {
+        inputs.iter().filter_map(Self::word).filter(|word| !word.is_empty()).count()
     }
 
     /// Whether it comes from free text, through an encoder or as a word.
@@ -60,7 +69,14 @@ pub(crate) fn words_in(text: &str) -> BTreeSet<String> {
     let mut spaced = String::new();
     // The Turkish capital `İ` keeps its dot as a mark in lower case.
     for letter in folded(&start).replace("i\u{307}", "i").chars() {
-        if !letter.is_alphanumeric() && !is_combining_mark(letter) {
+        let is_in_word = if is_combining_mark(letter) {
+            let is_emoji_selector = matches!(letter, '\u{fe00}'..='\u{fe0f}');
+            !is_emoji_selector && spaced.ends_with(|last| last != ' ')
+        } else {
+            letter.is_alphanumeric()
+        };
+
+        if !is_in_word {
             spaced.push(' ');
         } else if is_unspaced(letter) {
             spaced.extend([' ', letter, ' ']);
@@ -73,19 +89,37 @@ pub(crate) fn words_in(text: &str) -> BTreeSet<String> {
 }
 
 /// The words that at least `least` of the texts have, and that as many lack. The most frequent come first.
-pub(crate) fn frequent<'a>(texts: impl Iterator<Item = &'a str>, least: usize) -> Vec<String> {
+pub(crate) fn frequent(texts: &[&str], least: usize) -> Vec<String> {
+    frequent_with_counters(texts, least, MAX_COUNTED)
+}
+
+/// Finds candidates by the Misra-Gries algorithm, and then counts them exactly.
+fn frequent_with_counters(texts: &[&str], least: usize, counters: usize) -> Vec<String> {
     let mut counts = HashMap::<String, usize>::new();
-    let mut rows = 0;
-    for text in texts {
-        rows += 1;
-        for word in words_in(text) {
-            *counts.entry(word).or_default() += 1;
+    let mut total = 0;
+    for word in texts.iter().copied().flat_map(words_in) {
+        total += 1;
+        *counts.entry(word).or_default() += 1;
+        if counts.len() > counters {
+            counts.retain(|_, count| {
+                *count -= 1;
+                *count > 0
+            });
         }
     }
 
+    counts.values_mut().for_each(|count| *count = 0);
+    for word in texts.iter().copied().flat_map(words_in) {
+        if let Some(count) = counts.get_mut(&word) {
+            *count += 1;
+        }
+    }
+
+    // Whether a rarer word is a candidate depends on the order of the texts.
+    let always_found = total / counters + 1;
     let mut kept = Vec::new();
     for (word, count) in counts {
-        if count >= least && rows - count >= least {
+        if count >= least.max(always_found) && texts.len() - count >= least {
             kept.push((Reverse(count), word));
         }
     }
@@ -102,6 +136,7 @@ mod tests {
         let words = |text: &str| Vec::from_iter(words_in(text)).join(" ");
         assert_eq!(words("POS*Café-NOIR 4711, cafe\u{301} ＡＢＣ"), "4711 abc café noir pos");
         assert_eq!(words("İstanbul, Istanbul: नमस्ते"), "istanbul नमस्ते");
+        assert_eq!(words("⚠️Overdue ❤️ don´t 1️⃣"), "1 don overdue t");
         assert_eq!(words("7月東京 ok"), "7 ok 京 月 東");
         assert_eq!(words(&format!("{} first{}last", "x".repeat(65), " ".repeat(4000))), "first");
     }
@@ -109,6 +144,17 @@ mod tests {
     #[test]
     fn rare_and_constant_words_are_left_out() {
         let texts = ["card b a", "card a c c", "card a", "card b", "card"];
-        assert_eq!(frequent(texts.into_iter(), 2), ["a", "b"]);
+        assert_eq!(frequent(&texts, 2), ["a", "b"]);
+    }
+
+    #[test]
+    fn few_counters_find_the_frequent_words_in_any_order() {
+        let text = |at: usize| format!("id{at} code{at} half{} rare{}", at % 2, at / 5);
+        let texts = Vec::from_iter((0..200).map(text));
+        let mut texts = Vec::from_iter(texts.iter().map(String::as_str));
+        for _ in 0..10 {
+            assert_eq!(frequent_with_counters(&texts, 2, 20), ["half0", "half1"]);
+            texts.rotate_left(37);
+        }
     }
 }

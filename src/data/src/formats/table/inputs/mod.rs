@@ -29,7 +29,9 @@ use crate::{
 /// Inputs of one column, at most.
 const MAX_RAMPS: usize = 48;
 const MAX_CATEGORIES: usize = 256;
-const MAX_WORDS: usize = 256;
+
+/// Not [`MAX_CATEGORIES`], so that the width of `--layers` tells a column's words from its sentences as categories.
+const MAX_WORDS: usize = 250;
 
 /// Detail is given up until the inputs fit a spec, and all rows take no more memory than this.
 const MAX_JSON_BYTES: usize = 48 << 10;
@@ -93,7 +95,7 @@ pub(super) fn fit(
             name if !texts.contains(name) => profiles(sheet, column, &sample, hints),
             name if hints.is_bag_of_words => {
                 let cells = sample.some.iter().map(|&row| sheet.text(row, column));
-                let words = words::frequent(cells, MIN_ROWS);
+                let words = words::frequent(&Vec::from_iter(cells), MIN_ROWS);
                 Ok(vec![Profile::Words { name: name.clone(), words }])
             }
             name => Ok(vec![Profile::FreeText { name: name.clone() }]),
@@ -104,24 +106,31 @@ pub(super) fn fit(
     profiles.sort_by_key(|profile| matches!(profile, Profile::FreeText { .. }));
     let count = if sheet.is_sample() { sheet.all_rows() } else { rows.len() };
     let ramps = (count.isqrt() / 4).clamp(2, MAX_RAMPS);
-    let words = if hints.is_bag_of_words { MAX_WORDS } else { 0 };
-    let mut detail = Detail { ramps, categories: MAX_CATEGORIES, words };
-    loop {
-        let inputs: Vec<Column> =
-            profiles.iter().flat_map(|profile| profile.inputs(detail)).collect();
-        let fits = inputs.len() <= MIN_INPUTS.max(MAX_ENCODED_BYTES / count.max(1))
-            && json::max_len(&inputs) <= MAX_JSON_BYTES;
-        // Words are a makeshift, so they go first.
-        if !fits && detail.words > 0 {
-            detail.words = detail.words * 3 / 4;
-            continue;
-        }
-        if fits || (detail.ramps < 2 && detail.categories <= FEW_TEXTS / 4) {
-            return Ok((inputs, unused));
-        }
-        let categories = (detail.categories * 3 / 4).max(FEW_TEXTS / 4);
-        detail = Detail { ramps: detail.ramps * 3 / 4, categories, words: 0 };
+    let inputs_with =
+        |detail| Vec::from_iter(profiles.iter().flat_map(|profile| profile.inputs(detail)));
+    let fits = |inputs: &[Column]| {
+        inputs.len() <= MIN_INPUTS.max(MAX_ENCODED_BYTES / count.max(1))
+            && json::max_len(inputs) <= MAX_JSON_BYTES
+    };
+
+    let mut detail = Detail { ramps, categories: MAX_CATEGORIES, words: 0 };
+    let mut inputs = inputs_with(detail);
+    while !fits(&inputs) && (detail.ramps >= 2 || detail.categories > FEW_TEXTS / 4) {
+        detail.ramps = detail.ramps * 3 / 4;
+        detail.categories = (detail.categories * 3 / 4).max(FEW_TEXTS / 4);
+        inputs = inputs_with(detail);
     }
+
+    // Words are a makeshift, so they only get the room that is left.
+    detail.words = if hints.is_bag_of_words { MAX_WORDS } else { 0 };
+    while detail.words > 0 {
+        let with_words = inputs_with(detail);
+        if fits(&with_words) {
+            return Ok((with_words, unused));
+        }
+        detail.words = detail.words * 3 / 4;
+    }
+    Ok((inputs, unused))
 }
 
 /// Fits all columns but the label and the `unused` ones, and names those that are left out.

@@ -45,7 +45,7 @@ pub(in crate::formats::table) fn of_columns(
         let role = match by_column.get(&Some(column)) {
             _ if table.is_target(column) => "the label".to_owned(),
             Some(own) if own[0].is_free_text() => "free text".to_owned(),
-            Some(own) if own[0].word().is_some() => format!("words ({})", own.len()),
+            Some(own) if own[0].word().is_some() => format!("words ({})", Column::count_words(own)),
             Some(own) if own[0].text.is_some() => format!("categories ({})", own.len()),
             Some(own) if Column::grouped(own).next().and_then(Column::date_part).is_some() => {
                 "dates".to_owned()

@@ -381,12 +381,12 @@ impl<'a> Scan<'a> {
                     self.done.identities.by_row.push(identities[row]);
                     self.done.lines.push(block.line(row) as u32);
                     self.done.are_tests.push(filter.is_test(block, row));
+                    self.done.sketches.extend(sketches.get(row));
                     if has_texts {
                         self.done
                             .texts
                             .push_row(encoder.texts(row))
                             .map_err(unreadable(sheet.file()))?;
-                        self.done.sketches.extend(sketches.get(row));
                     }
                 }
             }

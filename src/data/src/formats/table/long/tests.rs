@@ -3,7 +3,7 @@
 use std::{fs, io::Write as _, path::Path};
 
 use crate::{
-    Data, Hints, Reading, Task, Workspace,
+    Data, Hints, Reading, Task, TextColumns, Workspace,
     fixtures::{cancel_at_each_call, target_rows},
     formats::table::{Threshold, into_set, tables},
 };
@@ -15,10 +15,13 @@ fn read(path: &Path, reading: &Reading, threshold: Threshold) -> Data {
 }
 
 fn read_for(task: Option<Task>, path: &Path, reading: &Reading, threshold: Threshold) -> Data {
-    let hints = Hints { task, is_detailed: true, ..Hints::default() };
-    let tables = tables(path, None, reading, &hints, threshold, &mut |_, _| Ok(())).unwrap();
+    read_with(&Hints { task, is_detailed: true, ..Hints::default() }, path, reading, threshold)
+}
+
+fn read_with(hints: &Hints, path: &Path, reading: &Reading, threshold: Threshold) -> Data {
+    let tables = tables(path, None, reading, hints, threshold, &mut |_, _| Ok(())).unwrap();
     assert_eq!(tables.first.sheet.is_sample(), threshold.rows == TINY.rows);
-    into_set(&tables, reading, &hints, &Workspace::default(), &mut |_, _| Ok(())).unwrap()
+    into_set(&tables, reading, hints, &Workspace::default(), &mut |_, _| Ok(())).unwrap()
 }
 
 fn untidy(rows: std::ops::Range<usize>) -> String {
@@ -85,6 +88,29 @@ fn blocks_give_the_rows_and_the_split_of_a_table_in_memory() {
         assert_eq!(long.id(), fitted.id());
         assert!(content(&long) == content(&whole), "{:?}\n{:?}", long.found(), whole.found());
     }
+}
+
+#[test]
+fn blocks_keep_near_copies_of_words_on_one_side() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("train.csv");
+    let mut text = "months,message,label\n".to_owned();
+    for row in 0..900_u32 {
+        let stem = [row / 3 % 26, row / 78].map(|at| char::from(b'a' + at as u8));
+        let words = ('a'..='t').map(|end| String::from_iter(['x', stem[0], stem[1], end]));
+        let (message, marks) = (Vec::from_iter(words).join(" "), "!".repeat(row as usize % 3));
+        text += &format!("{},{message}{marks},c{}\n", row % 7, row / 3 % 2);
+    }
+    fs::write(&file, text).unwrap();
+
+    let text = TextColumns::Detected;
+    let hints = Hints { text, is_bag_of_words: true, is_detailed: true, ..Hints::default() };
+    let data = read_with(&hints, &file, &Reading::default(), TINY);
+    let mut copies = [0; 300];
+    for at in 0..data.test_split().count() {
+        copies[(data.test_row(at).unwrap().1 - 2) / 3] += 1;
+    }
+    assert!(copies.contains(&3) && copies.iter().all(|count| count % 3 == 0), "{copies:?}");
 }
 
 #[test]
