@@ -12,7 +12,8 @@ work=$(mktemp -d)
 touch "$work/said"
 trap 'kill $(jobs -p) 2>/dev/null || true; wait || true; rm -rf "$work"' EXIT
 
-"$ffp2p" up --name=pets --nodes=4 --data=digits:6000+1000 --layers=784,300,300,300 --objective=softmax --epochs=1000 \
+# The run is endless, and would leave the browser a fifth of the cores.
+nice -n 5 "$ffp2p" up --name=pets --nodes=4 --data=digits:6000+1000 --layers=784,300,300,300 --objective=softmax --epochs=1000 \
     --store=none --out="$work/m" --rendezvous="$work/r" --no-mdns --dashboard=127.0.0.1:0 >"$work/said" 2>&1 &
 up=$!
 url=$(grep -m1 -o 'http://[^ ]*' <(tail -n +1 -f "$work/said"))

@@ -17,13 +17,14 @@ use crate::{
 };
 
 /// Its chapters are slow, because nobody reads the first node's events.
-const RUN: [&str; 6] = [
+const RUN: [&str; 7] = [
     "join",
     "--json",
     "--data=digits:20000+50",
     "--layers=784,200",
     "--threads=1",
     "--epochs=9000",
+    "--nice",
 ];
 
 struct Invitation {

@@ -84,7 +84,7 @@ fn four_machines_need_the_word_alone() {
 #[ignore = "long: run by .ci/run"]
 fn several_runs_are_listed_and_one_is_chosen_by_name() {
     let machines = Machines::on_this_host();
-    let long = ["--layers=784,16", "--epochs=90000", "--data=digits:200+50"];
+    let long = ["--layers=784,16", "--epochs=90000", "--data=digits:200+50", "--nice"];
     let named = |name: &'static str, seed: &'static str| [&[name, seed], &long[..]].concat();
     let mut cats = machines.join(0, &named("--name=cats", "--seed=1"));
     let mut dogs = machines.join(1, &named("--name=dogs", "--seed=2"));
@@ -97,7 +97,7 @@ fn several_runs_are_listed_and_one_is_chosen_by_name() {
     assert_eq!(code, 0);
     let lines: Vec<&str> = out.lines().filter(|line| line.contains("digits")).collect();
     assert!(lines.len() == 2 && lines.iter().all(|line| line.contains("1 peer; open")), "{out}");
-    let mut third = machines.join(2, &["--run=dogs"]);
+    let mut third = machines.join(2, &["--run=dogs", "--nice"]);
     let ready = third.wait("ready");
     dogs.wait_for("third", |event| event["event"] == "peer" && event["peer"] == ready["peer"]);
     for (words, says) in [
@@ -179,7 +179,7 @@ fn is_private(folder: &Path) -> bool {
 fn a_set_is_fetched_once() {
     let machines = Machines::on_this_host();
     let data = files(&machines.folder("files"));
-    let words = [&data[..], "--layers=784,16", "--epochs=90000"];
+    let words = [&data[..], "--layers=784,16", "--epochs=90000", "--nice"];
     let mut first = machines.join(0, &words);
     first.wait("training");
     let mut second = machines.join(1, &[]);

@@ -108,9 +108,10 @@ impl Mathematics for Noted {
     }
 }
 
-/// Bytes that must not be found in anything that was sent.
-#[derive(Default)]
-struct Secrets(BTreeSet<u128>);
+/// Bytes that must not be found in anything that was sent, by their remainder. Unoptimised, a set is far slower.
+struct Secrets(Vec<Vec<u128>>);
+
+const BUCKETS: u128 = 1_000_003;
 
 /// Each window that is no coincidence, as a number.
 fn telling_windows(bytes: &[u8]) -> Vec<u128> {
@@ -135,8 +136,17 @@ fn telling_windows(bytes: &[u8]) -> Vec<u128> {
 }
 
 impl Secrets {
+    fn new() -> Self {
+        Self(vec![Vec::new(); BUCKETS as usize])
+    }
+
     fn add(&mut self, bytes: &[u8]) {
-        self.0.extend(telling_windows(bytes));
+        for window in telling_windows(bytes) {
+            let bucket = &mut self.0[(window % BUCKETS) as usize];
+            if !bucket.contains(&window) {
+                bucket.push(window);
+            }
+        }
     }
 
     /// Images as they lie on disk, and as a batch has them.
@@ -158,7 +168,9 @@ impl Secrets {
     }
 
     fn are_in(&self, bytes: &[u8]) -> bool {
-        telling_windows(bytes).iter().any(|window| self.0.contains(window))
+        telling_windows(bytes)
+            .iter()
+            .any(|window| self.0[(window % BUCKETS) as usize].contains(window))
     }
 }
 
@@ -256,7 +268,7 @@ fn check_secrets(objective: Objective) {
         }
     }
     assert!(replays > 1 && blobs.len() > 100, "{replays} replays, {} blobs", blobs.len());
-    let mut secrets = Secrets::default();
+    let mut secrets = Secrets::new();
     runs.iter().zip(&noted).for_each(|(run, noted)| secrets.add_machine(run, noted));
     let batch = noted[0].made.borrow()[0].clone();
     assert!(secrets.are_in(&[vec![0; 5], batch].concat()), "a leak would be found");

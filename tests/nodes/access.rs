@@ -15,7 +15,7 @@ use crate::support::{Node, Outcome, ffp2p, said};
 const SECRET: &str = "correct horse";
 
 /// Far more than a test waits for.
-const LONG: &[&str] = &["--data=digits:200+50", "--layers=784,16", "--epochs=90000"];
+const LONG: &[&str] = &["--data=digits:200+50", "--layers=784,16", "--epochs=90000", "--nice"];
 
 /// A command of a user who knows `secret`, with the nodes of this host in `folder`.
 fn with(secret: &str, folder: &Path, words: &[&str]) -> Command {
