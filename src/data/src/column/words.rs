@@ -69,11 +69,11 @@ pub(crate) fn words_in(text: &str) -> BTreeSet<String> {
     let mut spaced = String::new();
     // The Turkish capital `İ` keeps its dot as a mark in lower case.
     for letter in folded(&start).replace("i\u{307}", "i").chars() {
-        let is_in_word = if is_combining_mark(letter) {
+        let is_in_word = if is_combining_mark(letter) && !is_unspaced(letter) {
             let is_emoji_selector = matches!(letter, '\u{fe00}'..='\u{fe0f}');
             !is_emoji_selector && spaced.ends_with(|last| last != ' ')
         } else {
-            letter.is_alphanumeric()
+            letter.is_alphanumeric() || is_combining_mark(letter)
         };
 
         if !is_in_word {
@@ -97,10 +97,12 @@ pub(crate) fn frequent(texts: &[&str], least: usize) -> Vec<String> {
 fn frequent_with_counters(texts: &[&str], least: usize, counters: usize) -> Vec<String> {
     let mut counts = HashMap::<String, usize>::new();
     let mut total = 0;
+    let mut has_overflowed = false;
     for word in texts.iter().copied().flat_map(words_in) {
         total += 1;
         *counts.entry(word).or_default() += 1;
         if counts.len() > counters {
+            has_overflowed = true;
             counts.retain(|_, count| {
                 *count -= 1;
                 *count > 0
@@ -116,7 +118,7 @@ fn frequent_with_counters(texts: &[&str], least: usize, counters: usize) -> Vec<
     }
 
     // Whether a rarer word is a candidate depends on the order of the texts.
-    let always_found = total / counters + 1;
+    let always_found = if has_overflowed { total / counters + 1 } else { 0 };
     let mut kept = Vec::new();
     for (word, count) in counts {
         if count >= least.max(always_found) && texts.len() - count >= least {
@@ -137,6 +139,7 @@ mod tests {
         assert_eq!(words("POS*Café-NOIR 4711, cafe\u{301} ＡＢＣ"), "4711 abc café noir pos");
         assert_eq!(words("İstanbul, Istanbul: नमस्ते"), "istanbul नमस्ते");
         assert_eq!(words("⚠️Overdue ❤️ don´t 1️⃣"), "1 don overdue t");
+        assert_eq!(words("ดี"), "ด \u{e35}");
         assert_eq!(words("7月東京 ok"), "7 ok 京 月 東");
         assert_eq!(words(&format!("{} first{}last", "x".repeat(65), " ".repeat(4000))), "first");
     }
