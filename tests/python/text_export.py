@@ -3,7 +3,7 @@
 
     python tests/python/text_export.py PROGRAM [NETWORK...]
 
-Needs onnxruntime and tokenizers.
+Needs onnxruntime and tokenizers 1.0 or newer.
 """
 
 import csv
@@ -55,7 +55,7 @@ def compare(program, network):
     expected = answers(program, network, "--text=body,subject", "--test-share=0")
     session = onnxruntime.InferenceSession("m.onnx")
     tokenizer = Tokenizer.from_str(session.get_modelmeta().custom_metadata_map["ffp2p.tokenizer"])
-    encoded = tokenizer.encode_batch([text for body, _, subject, _ in rows for text in (body, subject)])
+    encoded = tokenizer.compile().encode_batch([text for body, _, subject, _ in rows for text in (body, subject)])
     [probabilities] = session.run(["probabilities"], {
         "row": [[months] for _, months, _, _ in rows],
         "input_ids": [text.ids for text in encoded],
