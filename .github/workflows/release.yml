@@ -19,6 +19,7 @@ jobs:
       - uses: actions/checkout@v5
       - name: Compare the tag with the version
         run: grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+      - run: rustup default 1.100
       - name: Install the compilers
         run: sudo bash .ci/cross-tools
       - run: docs/install/release.sh packages
@@ -34,6 +35,7 @@ jobs:
     runs-on: ${{ matrix.os }}
     steps:
       - uses: actions/checkout@v5
+      - run: rustup default 1.100
       - run: pipx run maturin==1.17.3 build --profile dist --out packages
       - uses: actions/upload-artifact@v5
         with:

@@ -104,7 +104,7 @@ pub(crate) const GO: &str = "go";
 fn loader_arguments() -> Vec<OsString> {
     use std::os::unix::ffi::OsStringExt as _;
     let line = std::fs::read("/proc/self/cmdline").unwrap_or_default();
-    let words = line.strip_suffix(&[0]).unwrap_or(&line).split(|byte| *byte == 0);
+    let words = line.trim_suffix(&[0]).split(|byte| *byte == 0);
     let taken = words.clone().count().saturating_sub(env::args_os().len());
     words.skip(1).take(taken).map(|word| OsString::from_vec(word.to_vec())).collect()
 }

@@ -170,7 +170,7 @@ pub(crate) fn run_in_store(name: &str, _: &Path) -> Option<Kind> {
         "spec.json" | "version" | "flags.json" | "needs-secret" | "needs-allow-list"
         | "requests" | "quick.safetensors" | "facts.redb" | "facts.damaged" => Some(Kind::File),
         "blobs" => Some(Kind::Folder(|name, _| {
-            is_hex(name.strip_suffix(".damaged").unwrap_or(name), HASH).then_some(Kind::File)
+            is_hex(name.trim_suffix(".damaged"), HASH).then_some(Kind::File)
         })),
         _ => None,
     }

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use bytes::Bytes;
 use ffp2p_proto::{BlobRef, Checkpoint, Hash, NodeId, ShardId};
-use redb::ReadableDatabase as _;
+use redb::{ReadableDatabase as _, ReadableTable as _};
 
 use super::{disk::Disk, error::StoreError};
 use crate::{data::Data, spec::Spec};
@@ -251,7 +251,8 @@ fn the_bytes_of_a_record_are_pinned() {
     let written = {
         let database = redb::Database::open(&file).unwrap();
         let read = database.begin_read().unwrap();
-        let record = read.open_table(RECORDS).unwrap().get((0, 4)).unwrap().unwrap();
+        let table = read.open_table(RECORDS).unwrap();
+        let record = table.get((0, 4)).unwrap().unwrap();
         String::from_utf8(record.value().to_vec()).unwrap()
     };
     assert_eq!(written, RECORD.trim_end());

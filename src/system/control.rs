@@ -73,7 +73,7 @@ impl JobControl {
     }
 
     fn count_check(&self) {
-        if self.0.checks_left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)) == Ok(1) {
+        if self.0.checks_left.try_update(Relaxed, Relaxed, |left| left.checked_sub(1)) == Ok(1) {
             self.cancel();
         }
         if let Some(parent) = &self.0.parent {

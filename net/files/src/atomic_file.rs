@@ -130,7 +130,7 @@ pub fn check_room(path: &Path, size: u64) -> io::Result<()> {
 
 /// The folder that a file is in, also where its path names none.
 pub fn folder_of(path: &Path) -> &Path {
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
+    let folder = path.parent().filter(|folder| !folder.is_empty());
     folder.unwrap_or(Path::new("."))
 }
 

@@ -5,6 +5,8 @@
 //! Rule: every table that a peer can fill has a limit. Pings only detect half-open connections;
 //! `ffp2p-proto` decides whether a peer is alive.
 
+#![expect(unreachable_code, reason = "libp2p's derive wraps events that cannot occur")]
+
 pub(crate) mod direct;
 
 use std::io;
@@ -95,9 +97,8 @@ pub(crate) fn swarm(
         direct: Direct::default(),
     };
 
-    let swarm = SwarmBuilder::with_existing_identity(key)
-        .with_tokio()
-        .with_other_transport(|_| {
+    let Ok(builder) =
+        SwarmBuilder::with_existing_identity(key).with_tokio().with_other_transport(|_| {
             let limit = limit.clone();
             let limited = Tcp::new().map(move |stream, _| {
                 BufReader::with_capacity(READ_BUFFER, Metered::new(stream, limit))
@@ -109,10 +110,9 @@ pub(crate) fn swarm(
                 TransportTimeoutError::TimerError(error) => error,
                 TransportTimeoutError::Other(error) => io::Error::other(error),
             })
-        })
-        .map_err(|error| StartError::Setup(error.to_string()))?
-        .with_behaviour(|_| behaviour)
-        .map_err(|error| StartError::Setup(error.to_string()))?
+        });
+    let Ok(builder) = builder.with_behaviour(|_| behaviour);
+    let swarm = builder
         .with_swarm_config(|config| {
             config
                 .with_idle_connection_timeout(IDLE_TIMEOUT)

@@ -168,8 +168,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Coalesced<S> {
 
 #[cfg(test)]
 mod tests {
-    use futures::io::BufWriter;
-    use futures::{AsyncWriteExt as _, FutureExt as _};
+    use futures::{AsyncWriteExt as _, io::BufWriter};
 
     use super::*;
 

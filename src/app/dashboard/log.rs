@@ -142,7 +142,7 @@ pub(super) fn timed(event: &Event, at: u128, name: Option<&str>) -> String {
         (Event::Ready { .. }, Some(name)) => format!(",\"run_name\":{}", json!(name)),
         _ => String::new(),
     };
-    let fields = json.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).unwrap_or_default();
+    let fields = json.strip_circumfix('{', '}').unwrap_or_default();
     format!("{{\"at\":{at},{fields}{name}}}")
 }
 

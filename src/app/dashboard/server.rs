@@ -4,7 +4,7 @@
 
 use std::{
     collections::BTreeMap,
-    convert::{Infallible, identity},
+    convert::identity,
     io,
     net::{IpAddr, SocketAddr, TcpListener},
     sync::Arc,
@@ -204,7 +204,7 @@ struct Viewer {
 
 impl Viewer {
     /// The next chunk; `None` after the last event.
-    async fn next(mut self) -> Option<(Result<Bytes, Infallible>, Self)> {
+    async fn next(mut self) -> Option<(Result<Bytes, !>, Self)> {
         loop {
             self.updates.mark_unchanged();
             let lines = self.state.history.after(self.after);
@@ -243,7 +243,7 @@ fn history_body(state: Arc<ServerState>, head: &'static str, render: fn(&str) ->
         let lines = state.history.after(after);
         let after = lines.last()?.number;
         let text: String = lines.iter().map(|line| render(&line.text)).collect();
-        Some((Ok::<_, Infallible>(Bytes::from(text)), (state, after)))
+        Some((Ok::<_, !>(Bytes::from(text)), (state, after)))
     });
     let head = stream::iter([Ok(Bytes::from_static(head.as_bytes()))]);
     Body::from_stream(head.chain(events))

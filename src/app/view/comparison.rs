@@ -129,5 +129,5 @@ pub(crate) fn as_csv(comparison: &Comparison) -> String {
             table.row(row);
         }
     }
-    String::from_utf8_lossy(&table.finish()).into_owned()
+    String::from_utf8_lossy_owned(table.finish())
 }

@@ -168,7 +168,7 @@ impl ImageConfig {
 }
 
 fn parse(file: &'static str, bytes: &[u8]) -> Result<Value, ImportError> {
-    let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+    let text = bytes.trim_prefix("\u{feff}".as_bytes());
     serde_json::from_slice(text)
         .map(Value::Object)
         .map_err(|error| ImportError::damaged(file, error))

@@ -241,7 +241,7 @@ impl Sorter {
             rows.row(["file", "origin", "prediction", "confidence"]);
         }
         let origin = std::path::absolute(source).unwrap_or_else(|_| source.to_owned());
-        let paths = [target.strip_prefix(&self.out).unwrap_or(target), &origin];
+        let paths = [target.trim_prefix(&self.out), &origin];
         let paths = paths.map(|path| Spreadsheet::text(&path.to_string_lossy()).into_owned());
         rows.row(
             paths

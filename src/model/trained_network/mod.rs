@@ -9,7 +9,6 @@ mod tuning_result;
 use std::{
     borrow::Cow,
     collections::BTreeMap,
-    convert::Infallible,
     fs,
     io::Write as _,
     path::{Path, PathBuf},
@@ -303,7 +302,7 @@ impl Model {
 
     /// The file's metadata. They are equal on all peers, so that equal models are equal files.
     fn metadata(&self, hash: &str) -> BTreeMap<String, String> {
-        let spec = String::from_utf8_lossy(&self.spec.canonical()).into_owned();
+        let spec = String::from_utf8_lossy_owned(self.spec.canonical());
         let form = &self.spec.form;
         let names = form.names(self.spec.network.classes);
         let mut entries = vec![
@@ -435,7 +434,7 @@ impl<'a> InferenceLayers<'a> {
 }
 
 impl Layers for InferenceLayers<'_> {
-    type Error = Infallible;
+    type Error = !;
 
     fn spec(&self) -> &NetworkSpec {
         self.network.spec()
@@ -445,7 +444,7 @@ impl Layers for InferenceLayers<'_> {
         self.is_estimate
     }
 
-    fn layer(&mut self, layer: usize) -> Result<Cow<'_, [ShardState]>, Infallible> {
+    fn layer(&mut self, layer: usize) -> Result<Cow<'_, [ShardState]>, !> {
         self.network.layer(layer)
     }
 }

@@ -344,7 +344,7 @@ impl FoundRun {
             self.data().map_or_else(|| kind_of(&spec.data).to_owned(), description::in_words);
         let what = match self.sweep {
             Some(_) => "a sweep, which `ffp2p compare` shows".to_owned(),
-            None => format!("layers {}; {}", &spec.network.layers, self.summary.in_words(spec)),
+            None => format!("layers {}; {}", spec.network.layers, self.summary.in_words(spec)),
         };
         let mut text = format!("{}  {data}; {what}", self.label());
 

@@ -86,7 +86,7 @@ impl Archived {
             .iter()
             .map(|end| Span { shard: end.shard, first: last, last, by: end.by })
             .collect();
-        let spec = String::from_utf8_lossy(&spec.canonical()).into_owned();
+        let spec = String::from_utf8_lossy_owned(spec.canonical());
         let manifest = Manifest {
             spec,
             network_id: entry.network_id,

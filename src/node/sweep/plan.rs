@@ -147,7 +147,7 @@ impl Plan {
     ) -> Result<Self, String> {
         let fitting = usize::try_from(model_space / largest_set(runs)).unwrap_or(usize::MAX);
         let kept_models = fitting.min(runs.len()).max(1);
-        let text = |spec: &Spec| String::from_utf8_lossy(&spec.canonical()).into_owned();
+        let text = |spec: &Spec| String::from_utf8_lossy_owned(spec.canonical());
         let runs = runs.iter().map(|run| (text(&run.spec), run.settings.clone(), run.quick));
         let file = File { name, runs: runs.collect(), sets, kept_models };
         Self::read(serde_json::to_vec(&file).map_err(|error| error.to_string())?.into())

@@ -254,7 +254,7 @@ impl Training<'_> {
                 if sequential.step() == Some(self.plan.steps) {
                     return Ok(set);
                 }
-                latest = Some(Arc::new(set)).filter(|_| is_shared);
+                latest = is_shared.then(|| Arc::new(set));
             }
 
             if let Some(set) = &latest {

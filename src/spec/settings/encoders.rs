@@ -25,7 +25,7 @@ impl HubName {
             text.split_once('@').map_or((text, None), |(name, revision)| (name, Some(revision)));
         let (owner, name) = repository.split_once('/')?;
         // The hub keeps its conversions of pickle files in pull requests.
-        let last = revision.map(|revision| revision.strip_prefix("refs/pr/").unwrap_or(revision));
+        let last = revision.map(|revision| revision.trim_prefix("refs/pr/"));
         let is_valid =
             [owner, name].into_iter().chain(last).all(is_word) && !name.ends_with(".safetensors");
         is_valid.then(|| Self {
@@ -41,7 +41,7 @@ impl HubName {
             return Self::parse(text);
         };
         let page = page.split(['?', '#']).next()?.trim_end_matches('/');
-        let page = page.strip_suffix("/tree/main").unwrap_or(page);
+        let page = page.trim_suffix("/tree/main");
         Self::parse(&page.replacen("/tree/", "@", 1).replace("%2F", "/"))
     }
 

@@ -69,7 +69,7 @@ pub(crate) fn data_setting(id: &str) -> Option<Setting> {
         *test = (*test).max(1);
     }
     let text = source.to_string();
-    let value = text.strip_suffix(":0").unwrap_or(&text).to_owned();
+    let value = text.trim_suffix(":0").to_owned();
     Some(Setting { flag: "data".to_owned(), value, is_default: source == Source::DIGITS })
 }
 

@@ -171,7 +171,7 @@ mod tests {
     fn a_pause_follows_the_fetch() {
         for (peers, pause) in [(1, 100), (4, 370), (40, 6_000 / 4)] {
             let asked = asked_at(peers, 4, 10);
-            let gaps = asked.windows(2).map(|at| at[1] - at[0]);
+            let gaps = asked.array_windows().map(|[before, after]| after - before);
             assert!(gaps.clone().all(|gap| (pause..pause + 10).contains(&gap)), "{asked:?}");
         }
     }

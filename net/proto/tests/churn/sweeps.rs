@@ -254,7 +254,7 @@ impl Room {
             let scores = if is_boast { digest("scores", run, *lie) } else { Hash::of(&model.0) };
             let merit = Some(true_merit(run) + if lie.is_some() { 1000 } else { 0 });
             let merit = merit.filter(|_| *lie != Some(Lie::Divergence));
-            let first = Some(first).filter(|_| *lie != Some(Lie::NoFirstChapter));
+            let first = (*lie != Some(Lie::NoFirstChapter)).then_some(first);
             let id = self.rng.below(u64::MAX);
             let sources = sources.clone();
             sweep.advance(DONE, self.now);

@@ -5,7 +5,6 @@
 //! Rule: sending never waits. A peer that is too far behind loses frames.
 
 use std::collections::{HashMap, VecDeque};
-use std::convert::Infallible;
 use std::io;
 use std::task::{Context, Poll};
 
@@ -106,7 +105,7 @@ impl NetworkBehaviour for Direct {
         self.received.push_back((peer, frame));
     }
 
-    fn poll(&mut self, _: &mut Context<'_>) -> Poll<ToSwarm<Self::ToSwarm, Infallible>> {
+    fn poll(&mut self, _: &mut Context<'_>) -> Poll<ToSwarm<Self::ToSwarm, !>> {
         match self.received.pop_front() {
             Some(received) => Poll::Ready(ToSwarm::GenerateEvent(received)),
             None => Poll::Pending,
@@ -127,7 +126,7 @@ pub(crate) struct Handler {
 type Upgrade = ReadyUpgrade<StreamProtocol>;
 
 impl ConnectionHandler for Handler {
-    type FromBehaviour = Infallible;
+    type FromBehaviour = !;
     type ToBehaviour = Frame;
     type InboundProtocol = Upgrade;
     type OutboundProtocol = Upgrade;
@@ -159,7 +158,7 @@ impl ConnectionHandler for Handler {
         Poll::Pending
     }
 
-    fn on_behaviour_event(&mut self, never: Infallible) {
+    fn on_behaviour_event(&mut self, never: !) {
         match never {}
     }
 

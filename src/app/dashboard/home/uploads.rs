@@ -45,7 +45,7 @@ pub(super) struct Upload {
 /// Takes `amount` from an announced size, and returns how much was left before.
 fn take(left: &AtomicU64, amount: u64) -> Result<u64, PageError> {
     let taken =
-        left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(amount));
+        left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(amount));
     taken.map_err(|_| {
         PageError::Usage("more arrived than was announced; add the files again".to_owned())
     })

@@ -58,7 +58,7 @@ impl Digits {
         std::thread::scope(|scope| {
             for (part, rows) in pixels.chunks_mut(share * PIXELS).enumerate() {
                 scope.spawn(move || {
-                    for (i, row) in rows.chunks_exact_mut(PIXELS).enumerate() {
+                    for (i, row) in rows.as_chunks_mut::<PIXELS>().0.iter_mut().enumerate() {
                         row.copy_from_slice(&self.draw((part * share + i) as u32));
                     }
                 });

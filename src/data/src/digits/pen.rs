@@ -135,7 +135,7 @@ fn spline(p: [f32; 4], t: f32) -> f32 {
 /// picture alone, 1 blurs it fully. Beyond the border there is no ink.
 pub(crate) fn blur(ink: &mut [f32; PIXELS], amount: f32) {
     let mut across = [0.0; PIXELS];
-    for (out, row) in across.chunks_exact_mut(SIDE).zip(ink.chunks_exact(SIDE)) {
+    for (out, row) in across.as_chunks_mut::<SIDE>().0.iter_mut().zip(ink.as_chunks::<SIDE>().0) {
         for x in 0..SIDE {
             let left = if x > 0 { row[x - 1] } else { 0.0 };
             let right = if x + 1 < SIDE { row[x + 1] } else { 0.0 };

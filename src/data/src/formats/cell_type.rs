@@ -19,7 +19,7 @@ const EXACT_DIGITS: usize = 15;
 impl CellType {
     /// The narrowest type that loses nothing of a cell, such as the zero of `007`.
     pub fn of(cell: &str) -> Self {
-        let digits = cell.strip_prefix('-').unwrap_or(cell);
+        let digits = cell.trim_prefix('-');
         let whole = digits.split(['.', 'e', 'E']).next().unwrap_or_default();
         let is_padded = whole.len() > 1 && whole.starts_with('0');
         // Another cell may make the column one of doubles.

@@ -95,7 +95,7 @@ fn split(dir: &Path, names: &[&str]) -> Result<Split, DataError> {
             let way = other.map_or(MISSING_ADVICE, |(_, way)| way);
             return Err(DataError::Missing { dir: dir.to_owned(), names: (*name).to_owned(), way });
         }
-        for record in read(&file)?.chunks_exact(RECORD) {
+        for record in read(&file)?.as_chunks::<RECORD>().0 {
             labels.push(record[0]);
             pixels.extend_from_slice(&record[1..]);
         }

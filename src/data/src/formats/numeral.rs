@@ -46,7 +46,7 @@ pub(super) struct Numeral<'a> {
 
 impl<'a> Numeral<'a> {
     pub(super) fn of(cell: &'a str) -> Option<Self> {
-        let digits = cell.strip_prefix('-').unwrap_or(cell);
+        let digits = cell.trim_prefix('-');
         // Most cells are plain, and a table may have millions.
         if digits.starts_with(|letter: char| letter.is_ascii_digit())
             && digits.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.')
@@ -145,7 +145,7 @@ fn digit(letter: char) -> Option<char> {
 
 fn exponent_length(text: &str) -> usize {
     let Some(signed) = text.strip_prefix(['e', 'E']) else { return 0 };
-    let digits = signed.strip_prefix(['+', '-']).unwrap_or(signed);
+    let digits = signed.trim_prefix(['+', '-']);
     let rest = digits.trim_start_matches(|letter: char| letter.is_ascii_digit());
     if rest.len() == digits.len() { 0 } else { text.len() - rest.len() }
 }
@@ -205,7 +205,7 @@ impl Plain {
     /// Gives what `Numeral` gives, or nothing.
     #[inline]
     pub(super) fn of(cell: &str) -> Option<Self> {
-        let digits = cell.strip_prefix('-').unwrap_or(cell).as_bytes();
+        let digits = cell.trim_prefix('-').as_bytes();
         let mut whole = 0_u64;
         let mut mark_at = None;
         for (at, byte) in digits.iter().enumerate() {

@@ -13,7 +13,7 @@ const FORMULA_STARTS: [char; 4] = ['=', '+', '-', '@'];
 const SEPARATORS: [char; 5] = [',', ';', '\t', '\n', '\r'];
 
 fn is_amount(cell: &str) -> bool {
-    let digits = cell.strip_prefix(['-', '+']).unwrap_or(cell);
+    let digits = cell.trim_prefix(['-', '+']);
     let has_plain_unit =
         Numeral::of(cell).is_some_and(|numeral| !numeral.unit.contains(['+', '-']));
     let may_run = cell.contains(['=', '@', '(', '|', '!', '&', '*', '"', '\t', '\n', '\r']);
@@ -86,7 +86,7 @@ impl Spreadsheet {
 
     /// The start of a table without its byte order mark, which only spreadsheets want.
     pub fn without_mark(start: &[u8]) -> &[u8] {
-        start.strip_prefix(BYTE_ORDER_MARK.as_bytes()).unwrap_or(start)
+        start.trim_prefix(BYTE_ORDER_MARK.as_bytes())
     }
 
     /// Whether a file with these first bytes holds the answers of an earlier prediction.

@@ -203,7 +203,7 @@ impl Collector {
             .names
             .keys()
             .filter(|name| name.parse().is_ok_and(|number: f64| number.fract() > 0.0));
-        let are_single = self.ends.windows(2).all(|ends| ends[1] - ends[0] <= 1);
+        let are_single = self.ends.array_windows().all(|[start, end]| end - start <= 1);
         if !test_only && are_single && fractions.count() * 2 > self.names.len() {
             return Err(format!(
                 "the labels are fractions; learn them as a number (--task regression), or {OTHER_COLUMN}"

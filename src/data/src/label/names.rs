@@ -63,7 +63,7 @@ pub(crate) fn unlabelled_marks(labels: &BTreeSet<&str>, hints: &Hints) -> Vec<&'
 }
 
 fn whole_number(label: &str) -> Option<i64> {
-    label.strip_suffix(".0").unwrap_or(label).parse().ok()
+    label.trim_suffix(".0").parse().ok()
 }
 
 /// Remarks on classes that probably are none of their own.

@@ -1,7 +1,6 @@
 //! Spreads independent pieces of work over a few threads, at once or in batches. The results do not depend on their number.
 
 use std::{
-    convert::Infallible,
     mem::take,
     panic::resume_unwind,
     sync::{
@@ -53,7 +52,7 @@ pub(crate) fn map_on<T: Send + Sync>(
     count: usize,
     work: impl Fn(usize) -> T + Sync,
 ) -> Vec<T> {
-    let Ok(results) = try_map_on(threads, count, work, &mut |_| Ok::<_, Infallible>(()));
+    let Ok(results) = try_map_on(threads, count, work, &mut |_| Ok::<_, !>(()));
     results
 }
 

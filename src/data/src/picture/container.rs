@@ -89,7 +89,7 @@ fn sum(bytes: &[u8]) -> [u8; 4] {
 }
 
 pub(super) fn exif(content: &[u8]) -> &[u8] {
-    content.strip_prefix(b"Exif\0\0").unwrap_or(content)
+    content.trim_prefix(b"Exif\0\0")
 }
 
 /// Marks a motion-JPEG frame, for which the decoder supplies missing Huffman tables.

@@ -87,7 +87,9 @@ fn page(bytes: &[u8], target: Target, converter: &mut Converter) -> Result<Raste
     if matches!(colour, ColorType::CMYK(_)) {
         let light = |ink: u8, black: u8| (u16::from(!ink) * u16::from(!black) / 255) as u8;
         pixels = pixels
-            .chunks_exact(4)
+            .as_chunks::<4>()
+            .0
+            .iter()
             .flat_map(|inks| [0, 1, 2].map(|at| light(inks[at], inks[3])))
             .collect();
     } else if samples > dims.channels {

@@ -312,7 +312,7 @@ mod tests {
         assert_eq!(changed(|manifest| manifest.train = 0), None);
         assert_eq!(changed(|manifest| manifest.test = u32::MAX), None);
         assert_eq!(changed(|manifest| manifest.pieces.truncate(1)), None);
-        assert_eq!(changed(|manifest| manifest.pieces.truncate(0)), None);
+        assert_eq!(changed(|manifest| manifest.pieces.clear()), None);
         assert_eq!(changed(|manifest| manifest.pieces[0] = "x".repeat(64)), None);
         for bytes in [&b""[..], b"{}", b"null", &vec![b' '; MAX_MANIFEST + 1]] {
             assert_eq!(Manifest::read(bytes), None);

@@ -505,9 +505,7 @@ impl Data {
             Some(targets) => (0..self.names().len()).all(|output| targets.is_constant(output)),
             // An evaluation may well be of one class.
             None => {
-                !test_only
-                    && !self.is_drawn()
-                    && test.labels().windows(2).all(|pair| pair[0] == pair[1])
+                !test_only && !self.is_drawn() && test.labels().array_windows().all(|[a, b]| a == b)
             }
         };
         let text = "all test samples have the same target, so the score says little (if that is a placeholder, remove it)";

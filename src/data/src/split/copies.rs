@@ -138,8 +138,7 @@ fn median_distance(class: &[Sample<'_>], thumbnails: &[Thumbnail]) -> u64 {
     let mut shuffled: Vec<_> = class.iter().map(|image| image.key).zip(thumbnails).collect();
     shuffled.sort_unstable_by_key(|(key, _)| *key);
     let shuffled: Vec<_> = shuffled.into_iter().map(|(_, thumbnail)| thumbnail).collect();
-    let mut distances: Vec<u64> =
-        shuffled.windows(2).map(|pair| pair[0].distance(pair[1])).collect();
+    let mut distances: Vec<u64> = shuffled.array_windows().map(|&[a, b]| a.distance(b)).collect();
     distances.sort_unstable();
     distances.get(distances.len() / 2).copied().unwrap_or(0)
 }

@@ -309,7 +309,7 @@ impl ArrivingRows {
     }
 
     pub(super) fn record_lens(&self) -> impl Iterator<Item = usize> {
-        self.bounds.windows(2).map(|pair| (pair[1] - pair[0]) as usize)
+        self.bounds.array_windows().map(|[start, end]| (end - start) as usize)
     }
 
     pub(crate) fn read(&self, samples: &[usize]) -> Images {

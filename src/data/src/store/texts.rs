@@ -18,8 +18,7 @@ pub struct Texts {
 impl Texts {
     /// The start of a text, which is all that is kept of it.
     pub fn start_of(text: &str) -> &str {
-        let end = (0..=MAX_BYTES.min(text.len())).rfind(|end| text.is_char_boundary(*end));
-        &text[..end.unwrap_or(0)]
+        &text[..text.floor_char_boundary(MAX_BYTES)]
     }
 
     /// Whether a text reaches the length at which [`Texts::start_of`] ends.

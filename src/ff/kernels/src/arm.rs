@@ -1,6 +1,6 @@
 //! The kernels of ARM64.
 
-use std::arch::{aarch64::*, asm, is_aarch64_feature_detected};
+use std::arch::{aarch64::*, is_aarch64_feature_detected};
 
 use crate::product::{Multiply, Product};
 use crate::tiles::{Vector, panels};
@@ -28,21 +28,6 @@ fn neon_dot(product: &Product<'_>, sums: &mut [i32]) {
 fn neon(product: &Product<'_>, sums: &mut [i32]) {
     // SAFETY: this function enables the instructions.
     unsafe { panels::<Neon<false>, 4, 4>(product, 0, sums) };
-}
-
-/// Stable Rust has no intrinsic for `sdot`.
-#[inline]
-#[target_feature(enable = "neon,dotprod")]
-fn sdot(mut sums: int32x4_t, left: int8x16_t, right: int8x16_t) -> int32x4_t {
-    // SAFETY: the instruction is enabled, and touches only these registers.
-    unsafe {
-        asm!(
-            "sdot {0:v}.4s, {1:v}.16b, {2:v}.16b",
-            inout(vreg) sums, in(vreg) left, in(vreg) right,
-            options(pure, nomem, nostack, preserves_flags),
-        );
-    }
-    sums
 }
 
 #[derive(Clone, Copy)]
@@ -77,7 +62,7 @@ impl<const HAS_DOT: bool> Vector for Neon<HAS_DOT> {
             let left = vreinterpretq_s8_s32(left.0);
             let right = vreinterpretq_s8_s32(right.0);
             if HAS_DOT {
-                sdot(self.0, left, right)
+                vdotq_s32(self.0, left, right)
             } else {
                 let low = vmull_s8(vget_low_s8(left), vget_low_s8(right));
                 vpadalq_s16(self.0, vpaddq_s16(low, vmull_high_s8(left, right)))

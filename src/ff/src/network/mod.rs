@@ -11,7 +11,7 @@ mod evaluate;
 mod named_tensor;
 mod tensors;
 
-use std::{borrow::Cow, convert::Infallible};
+use std::borrow::Cow;
 
 use ndarray::Array2;
 
@@ -252,13 +252,13 @@ pub trait Layers {
 }
 
 impl Layers for &Network {
-    type Error = Infallible;
+    type Error = !;
 
     fn spec(&self) -> &NetworkSpec {
         Network::spec(self)
     }
 
-    fn layer(&mut self, layer: usize) -> Result<Cow<'_, [ShardState]>, Infallible> {
+    fn layer(&mut self, layer: usize) -> Result<Cow<'_, [ShardState]>, !> {
         let shards = Network::spec(self).shards_per_layer;
         Ok(Cow::Borrowed(&self.shards()[layer * shards..][..shards]))
     }

@@ -21,8 +21,8 @@ fn reduce(lanes: [f32; LANES]) -> f32 {
 #[inline(always)]
 pub(crate) fn sum(row: &[f32]) -> f32 {
     let mut lanes = [0.0; LANES];
-    let chunks = row.chunks_exact(LANES);
-    for (lane, x) in lanes.iter_mut().zip(chunks.remainder()) {
+    let (chunks, rest) = row.as_chunks::<LANES>();
+    for (lane, x) in lanes.iter_mut().zip(rest) {
         *lane += x;
     }
     for chunk in chunks {
@@ -76,8 +76,8 @@ pub(crate) fn largest(row: &[f32]) -> f32 {
 fn max_of(row: &[f32], size: impl Fn(f32) -> f32) -> f32 {
     let larger = |a: f32, b: f32| if b > a { b } else { a };
     let mut lanes = [0.0; LANES];
-    let chunks = row.chunks_exact(LANES);
-    for (lane, &x) in lanes.iter_mut().zip(chunks.remainder()) {
+    let (chunks, rest) = row.as_chunks::<LANES>();
+    for (lane, &x) in lanes.iter_mut().zip(rest) {
         *lane = larger(*lane, size(x));
     }
     for chunk in chunks {

@@ -16,7 +16,7 @@ impl PixelScaling {
         for (channel, plane) in planes.chunks_exact(planes.len() / 3).enumerate() {
             let mean = self.means[channel];
             let deviation = self.deviations[channel];
-            for (to, pixel) in to.chunks_exact_mut(3).zip(plane) {
+            for (to, pixel) in to.as_chunks_mut::<3>().0.iter_mut().zip(plane) {
                 to[channel] = (pixel - mean) / deviation;
             }
         }

@@ -92,8 +92,8 @@ fn compare<'a>(
         let under = [c + d, c - d];
         let values =
             [above[0] + under[0], above[1] + under[1], above[0] - under[0], above[1] - under[1]];
-        for ((value, factor), to) in values.iter().zip(factors).zip(to.chunks_exact_mut(2)) {
-            to.copy_from_slice(&[(value * factor).max(0.0), (-value * factor).max(0.0)]);
+        for ((value, factor), to) in values.iter().zip(factors).zip(to.as_chunks_mut().0) {
+            *to = [(value * factor).max(0.0), (-value * factor).max(0.0)];
         }
     }
 }
@@ -107,8 +107,8 @@ mod tests {
         let pixels = Array2::from_shape_vec((1, pixels.len()), pixels.to_vec()).unwrap();
         let found = whiten(image, &pixels);
         assert_eq!(found.ncols(), whitened_map(image).unwrap().values());
-        let values = flat(&found)[..VALUES * image.channels].chunks_exact(2);
-        values.map(|both| both[0] - both[1]).collect()
+        let (values, _) = flat(&found)[..VALUES * image.channels].as_chunks();
+        values.iter().map(|[above, below]| above - below).collect()
     }
 
     fn close(found: &[f32], expected: &[f32]) {

@@ -5,7 +5,6 @@
 //! Rule: a team only fills the journal. Nothing is shown before its last audit, which may void earlier answers.
 
 use std::{
-    convert::Infallible,
     io,
     mem::take,
     path::{Path, PathBuf},
@@ -388,7 +387,7 @@ impl<'a> Session<'a> {
         let inputs =
             model.text_inputs(encoder, block.samples(), block.texts(), notes, &self.pool)?;
         Ok(self.pool.map(&inputs, |input| {
-            let Ok(sample) = self.sample(input, || Ok::<_, Infallible>(input.clone()));
+            let Ok(sample) = self.sample(input, || Ok::<_, !>(input.clone()));
             sample
         }))
     }

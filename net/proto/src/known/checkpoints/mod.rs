@@ -198,7 +198,8 @@ impl Checkpoints {
             steps.extend(wanted.iter().rev().skip(most(of)));
             steps.sort_unstable();
             while steps.len() > MAX_CHECKPOINTS_PER_SHARD {
-                let gaps = steps.windows(3).map(|at| at[2] - at[0]).enumerate();
+                let gaps =
+                    steps.array_windows().map(|[before, _, after]| after - before).enumerate();
                 let Some((before, _)) = gaps.min_by_key(|&(_, gap)| gap) else { break };
                 shard.remove(&steps.remove(before + 1));
             }

@@ -216,7 +216,7 @@ impl Shards {
     }
 
     fn split_of(&self, file: &Path) -> &'static str {
-        let mut parts = file.strip_prefix(&self.root).unwrap_or(file).iter().rev();
+        let mut parts = file.trim_prefix(&self.root).iter().rev();
         match parts.find_map(|part| Split::of(&part.to_string_lossy())) {
             None => NO_SPLIT,
             Some(Split::Train) => "train",

@@ -1,5 +1,6 @@
 //! Values as text, spelt as pandas writes them to a CSV file.
 
+use core::fmt::NumBuffer;
 use std::{fmt::Write, sync::Arc};
 
 use half::f16;
@@ -87,7 +88,7 @@ impl Spell for i64 {
     fn spell(&self, kind: &Kind, out: &mut String) {
         let wide = i128::from(*self);
         match kind {
-            Kind::Unsigned => out.push_str(itoa::Buffer::new().format(*self as u64)),
+            Kind::Unsigned => out.push_str((*self as u64).format_into(&mut NumBuffer::new())),
             Kind::Decimal(scale) => decimal(wide, *scale, out),
             Kind::Date => date(Self::from(*self as i32), out),
             Kind::Time { unit } => time((wide * i128::from(*unit)).rem_euclid(DAY) as Self, out),
@@ -100,7 +101,7 @@ impl Spell for i64 {
             Kind::Class(names) if *self < names.len() as Self => {
                 out.push_str(&names[*self as usize])
             }
-            _ => out.push_str(itoa::Buffer::new().format(*self)),
+            _ => out.push_str(self.format_into(&mut NumBuffer::new())),
         }
     }
 
@@ -197,8 +198,8 @@ fn decimal(value: i128, scale: usize, out: &mut String) {
     if value < 0 {
         out.push('-');
     }
-    let mut buffer = itoa::Buffer::new();
-    let digits = buffer.format(value.unsigned_abs());
+    let mut buffer = NumBuffer::new();
+    let digits = value.unsigned_abs().format_into(&mut buffer);
     out.extend((digits.len()..=scale).map(|_| '0'));
     out.push_str(digits);
     if scale > 0 {
@@ -279,6 +280,6 @@ fn padded(before: &str, number: i64, width: u32, out: &mut String) {
             out.push(char::from(b'0' + (number / 10_i64.pow(place) % 10) as u8));
         }
     } else {
-        out.push_str(itoa::Buffer::new().format(number));
+        out.push_str(number.format_into(&mut NumBuffer::new()));
     }
 }

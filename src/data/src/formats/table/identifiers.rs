@@ -39,9 +39,9 @@ pub(super) fn is_row_id(sheet: &Sheet, column: usize) -> bool {
     let mut numbers: Vec<f64> = numbers.collect();
     let count = numbers.len() as f64;
     let is_sorted = numbers.is_sorted() || numbers.iter().rev().is_sorted();
-    let is_even = numbers.windows(3).all(|three| three[1] - three[0] == three[2] - three[1]);
+    let is_even = numbers.array_windows().all(|[a, b, c]| b - a == c - b);
     let counts_up =
-        numbers.windows(2).filter(|pair| pair[1] - pair[0] == 1.0).count() as f64 >= 0.9 * count;
+        numbers.array_windows().filter(|[a, b]| b - a == 1.0).count() as f64 >= 0.9 * count;
     numbers.sort_unstable_by(f64::total_cmp);
     numbers.dedup();
     let least = numbers[0];

@@ -179,7 +179,7 @@ impl<'a> Evidence<'a> {
                 Some(Mark::Comma) => (grouped, Some(value)),
             };
             self.doubtful[mark.unwrap_or(Mark::Point) as usize] |= grouped.is_some();
-            self.add(readings, cell.strip_prefix('-').unwrap_or(cell), "");
+            self.add(readings, cell.trim_prefix('-'), "");
             return value;
         }
 

@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    convert::Infallible,
     path::{Path, PathBuf},
     sync::OnceLock,
 };
@@ -292,7 +291,7 @@ impl Sheet {
     #[inline]
     fn numbers(&self) -> &[Numbers] {
         self.numbers.get_or_init(|| {
-            let unwatched = &mut |_, _| Ok::<_, Infallible>(());
+            let unwatched = &mut |_, _| Ok::<_, !>(());
             let Ok(numbers) = Numbers::of(&self.parsed, &self.priors(), unwatched);
             numbers
         })

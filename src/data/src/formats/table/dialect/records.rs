@@ -3,7 +3,7 @@
 //! Rule: a record is read as RFC 4180 says, unless that leaves its quotes or its number of cells wrong. Only then is it
 //! repaired, so that a stray quote does not swallow the rows up to the next one.
 
-use std::{borrow::Cow, convert::Infallible, io, ops::Range};
+use std::{borrow::Cow, io, ops::Range};
 
 use memchr::{memchr, memchr_iter, memchr2_iter, memchr3};
 
@@ -59,7 +59,7 @@ impl Records {
 
     /// Splits `text`, up to `most` rows.
     pub(super) fn of(text: &str, syntax: Syntax, most: usize) -> Self {
-        let Ok(all) = Self::default().split(text, syntax, most, |_, _| Ok::<_, Infallible>(()));
+        let Ok(all) = Self::default().split(text, syntax, most, |_, _| Ok::<_, !>(()));
         all
     }
 

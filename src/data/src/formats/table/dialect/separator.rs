@@ -34,8 +34,7 @@ pub(super) fn detect<'a>(text: &'a str, expected: &Expected) -> (Syntax, &'a str
         None => (SEPARATORS.to_vec(), text),
     };
 
-    let end = (0..=text.len().min(SAMPLE_BYTES)).rev().find(|end| text.is_char_boundary(*end));
-    let sample = &text[..end.unwrap_or(0)];
+    let sample = &text[..text.floor_char_boundary(SAMPLE_BYTES)];
     let is_standard = expected.behaviour.trusts_valid_csv;
     let read =
         if is_standard && sample.len() < text.len() { Records::from_prefix } else { Records::of };

@@ -146,7 +146,7 @@ fn sparse_row<'a>(
         let column: usize = value(&mut pairs, char::is_whitespace).parse().ok()?;
         *cells.get_mut(column)? = value(&mut pairs, |letter| letter == ',' || letter == '}');
         pairs = pairs.trim_start();
-        pairs = pairs.strip_prefix(',').unwrap_or(pairs);
+        pairs = pairs.trim_prefix(',');
     }
     Some(cells)
 }
