@@ -4,12 +4,12 @@
 #     docker run --rm -it --init --stop-timeout 30 --network host -v ffp2p:/work ffp2p join
 #
 # --init lets Ctrl-C reach every command, and a node needs up to 15 s to hand over its work.
-FROM rust:1-bookworm AS build
+FROM rust:1.100-trixie AS build
 WORKDIR /source
 COPY . .
 RUN cargo install --path . --locked --root /ffp2p
 
-FROM debian:bookworm-slim
+FROM debian:trixie-slim
 # The download of the pretrained network needs the certificates, which the slim image lacks.
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
 COPY --from=build /ffp2p/bin/ffp2p /usr/local/bin/ffp2p

@@ -6,10 +6,7 @@ apt_packages=(musl-tools gcc-aarch64-linux-gnu libc6-dev-arm64-cross gcc-mingw-w
 
 targets=(x86_64-unknown-linux-musl aarch64-unknown-linux-musl x86_64-pc-windows-gnu)
 
-# Huge pages would make the allocator hold half as much again.
-export CFLAGS_x86_64_unknown_linux_musl=-DMI_DEFAULT_ALLOW_THP=0
-
 # The C code needs only headers from this compiler; Rust brings musl and the linker.
 export CC_aarch64_unknown_linux_musl=aarch64-linux-gnu-gcc
-export CFLAGS_aarch64_unknown_linux_musl="$CFLAGS_x86_64_unknown_linux_musl -U_FORTIFY_SOURCE -mno-outline-atomics"
+export CFLAGS_aarch64_unknown_linux_musl="-U_FORTIFY_SOURCE -mno-outline-atomics"
 export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_MUSL_LINKER=rust-lld

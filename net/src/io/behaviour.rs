@@ -40,7 +40,7 @@ use crate::wire::greeting::{Greeting, PROTOCOL_VERSION};
 use crate::wire::limits::{MAX_GOSSIP_BUFFER, MAX_GOSSIP_NAMES, MAX_NODES};
 
 /// Peers push their new addresses, so asking again only repairs a lost push.
-const IDENTIFY_INTERVAL: Duration = Duration::from_secs(1800);
+const IDENTIFY_INTERVAL: Duration = Duration::from_mins(30);
 
 /// Bytes that one read takes from a socket. Noise would read 8 KiB at a time.
 const READ_BUFFER: usize = 64 * 1024;
@@ -59,7 +59,7 @@ const MAX_CONNECTIONS: u32 = 256;
 const MAX_CONNECTIONS_PER_PEER: u32 = 2;
 
 /// Long, because connections to peers of other runs are mostly idle.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
+const IDLE_TIMEOUT: Duration = Duration::from_hours(1);
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -32,7 +32,7 @@ use crate::wire::node_id::Slot;
 
 /// A problem is reported only once, so a new node gets those of the recent past.
 const MAX_PROBLEMS: usize = 16;
-const MAX_PROBLEM_AGE: Duration = Duration::from_secs(600);
+const MAX_PROBLEM_AGE: Duration = Duration::from_mins(10);
 
 /// Decides who may take part in a run.
 struct Gate {

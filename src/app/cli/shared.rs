@@ -35,7 +35,7 @@ pub struct OutputArgs {
     pub(crate) dry_run: bool,
 }
 
-const MAX_TIME: Duration = Duration::from_secs(365 * 24 * 3600);
+const MAX_TIME: Duration = Duration::from_hours(365 * 24);
 
 /// The time budget of a job.
 #[derive(Args, Clone, Copy, Debug, Default)]

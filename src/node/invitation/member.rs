@@ -51,7 +51,7 @@ use crate::{
 /// A host that is silent for this long has gone.
 const HOST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The time that it then has to restart.
-const RESTART_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+const RESTART_TIMEOUT: Duration = Duration::from_mins(10);
 /// A host that does not begin a round is not waited for longer.
 const MAX_HOLD: Duration = Duration::from_secs(240);
 /// Bounds the search for a held round, whose node may have crashed. Nothing is uploaded during the search.

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// An older run is resumed only if the user names it.
-const MAX_AGE: Duration = Duration::from_secs(30 * 24 * 3600);
+const MAX_AGE: Duration = Duration::from_hours(30 * 24);
 
 /// Whether a plain `join` would start this run anyway.
 fn is_default(spec: &Spec) -> bool {

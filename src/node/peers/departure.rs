@@ -118,7 +118,7 @@ impl OwnState {
 const GRACE: Duration = Duration::from_secs(10);
 
 /// The longest total delay.
-const MAX_WAIT: Duration = Duration::from_secs(3600);
+const MAX_WAIT: Duration = Duration::from_hours(1);
 
 const MAX_SURVEYING: usize = 64;
 

@@ -1,6 +1,7 @@
 //! Free text without an encoder: one indicator for each frequent word, known as a bag of words.
 //!
-//! Rule: stored models depend on how a text is split into words, so that never changes.
+//! Rule: stored models depend on how a text is split into words, so that never changes. Only letters that Unicode adds later can
+//! differ, because the standard library says what a letter is.
 
 use std::{
     cmp::Reverse,

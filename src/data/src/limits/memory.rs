@@ -53,7 +53,7 @@ pub fn room() -> Option<u64> {
 /// The further bytes that this process can use.
 #[cfg(not(target_os = "linux"))]
 pub fn room() -> Option<u64> {
-    let mut system = sysinfo::System::new();
+    let mut system = sysinfo::System::new().ok()?;
     system.refresh_memory();
     let free = system.available_memory().saturating_add(system.free_swap());
     // macOS enlarges its swap when it is needed, so little ever counts as free.

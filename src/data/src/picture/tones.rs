@@ -136,7 +136,7 @@ impl Seen {
     /// The tones that show these images.
     pub(crate) fn tones(&self) -> Tones {
         let bits = match self.peak {
-            Some(peak) => (16 - peak.leading_zeros() as u8).next_multiple_of(2).max(8),
+            Some(peak) => (peak.bit_width() as u8).next_multiple_of(2).max(8),
             None => 16,
         };
         let window = self.spans.and_then(|(stored, wide)| {

@@ -352,7 +352,7 @@ pub(super) fn in_words(error: &ProjectError) -> String {
 }
 
 /// A saved invitation that is older is not opened again: its host has forgotten it.
-const MAX_SAVED_AGE: Duration = Duration::from_secs(24 * 3600);
+const MAX_SAVED_AGE: Duration = Duration::from_hours(24);
 
 /// The letters of the address that people type.
 pub(super) const CODE_LENGTH: usize = 6;

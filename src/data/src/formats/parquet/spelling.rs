@@ -1,7 +1,9 @@
 //! Values as text, spelt as pandas writes them to a CSV file.
 
-use core::fmt::NumBuffer;
-use std::{fmt::Write, sync::Arc};
+use std::{
+    fmt::{NumBuffer, Write},
+    sync::Arc,
+};
 
 use half::f16;
 use jiff::{Timestamp, tz::TimeZone};

@@ -183,9 +183,7 @@ impl Previewer<'_> {
         if room.load(Ordering::Relaxed) > 0 {
             let written = image.keep(hash, &frames(original), *allowance, &self.workspace.photos);
             let written = written.map_or(u64::MAX, |bytes| bytes as u64);
-            let _ = room.try_update(Ordering::Relaxed, Ordering::Relaxed, |room| {
-                Some(room.saturating_sub(written))
-            });
+            room.update(Ordering::Relaxed, Ordering::Relaxed, |room| room.saturating_sub(written));
         }
     }
 }
