@@ -47,8 +47,7 @@ enum Reply {
     /// Sends a status, with any headers.
     Status(String),
     Other(Vec<u8>),
-    /// Acts as a proxy of this kind, and then as the server behind it.
-    Connect,
+    /// Acts as a SOCKS proxy, and then as the server behind it.
     Socks,
 }
 
@@ -61,27 +60,22 @@ fn read_head(stream: &TcpStream) -> String {
     lines.take_while(|line| !line.is_empty()).map(|line| line.to_lowercase() + "\n").collect()
 }
 
-/// Opens a tunnel, and returns the name of its target.
-fn tunnel(mut stream: &TcpStream, reply: &Reply) -> String {
+/// Opens a SOCKS tunnel, and returns the name of its target.
+fn tunnel(mut stream: &TcpStream) -> String {
     let mut writer = stream;
     let mut read = |count: u8| {
         let mut bytes = vec![0; count.into()];
         stream.read_exact(&mut bytes).unwrap();
         bytes
     };
-    if matches!(reply, Reply::Socks) {
-        let methods = read(2)[1];
-        read(methods);
-        writer.write_all(&[5, 0]).unwrap();
-        let length = read(5)[4];
-        let name = String::from_utf8(read(length)).unwrap();
-        read(2);
-        writer.write_all(&[5, 0, 0, 1, 0, 0, 0, 0, 0, 0]).unwrap();
-        return name;
-    }
-    let head = read_head(writer);
-    writer.write_all(b"HTTP/1.1 200 OK\r\n\r\n").unwrap();
-    head
+    let methods = read(2)[1];
+    read(methods);
+    writer.write_all(&[5, 0]).unwrap();
+    let length = read(5)[4];
+    let name = String::from_utf8(read(length)).unwrap();
+    read(2);
+    writer.write_all(&[5, 0, 0, 1, 0, 0, 0, 0, 0, 0]).unwrap();
+    name
 }
 
 fn response(head: &str, reply: &Reply) -> Vec<u8> {
@@ -93,7 +87,7 @@ fn response(head: &str, reply: &Reply) -> Vec<u8> {
         Reply::Whole(sent) => ("200 OK", content(), *sent),
         Reply::Status(status) => (&**status, Vec::new(), 0),
         Reply::Other(body) => ("200 OK", body.clone(), SIZE),
-        Reply::Connect | Reply::Socks => ("200 OK", content(), SIZE),
+        Reply::Socks => ("200 OK", content(), SIZE),
     };
     let head = format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n", body.len());
     [head.as_bytes(), &body[..sent.min(body.len())]].concat()
@@ -108,8 +102,8 @@ fn serve(replies: impl IntoIterator<Item = Reply>) -> (String, Receiver<String>)
     std::thread::spawn(move || {
         for reply in replies {
             let mut stream = listener.accept().unwrap().0;
-            let is_proxy = matches!(reply, Reply::Connect | Reply::Socks);
-            let target = if is_proxy { tunnel(&stream, &reply) } else { String::new() };
+            let is_proxy = matches!(reply, Reply::Socks);
+            let target = if is_proxy { tunnel(&stream) } else { String::new() };
             let head = read_head(&stream);
             let _ = sender.send(target + &head);
             let _ = stream.write_all(&response(&head, &reply));
@@ -285,12 +279,16 @@ fn a_rejected_token_is_left_out() {
 
 #[test]
 fn proxies_get_the_name_of_the_endpoint() {
-    for (reply, scheme) in [(Reply::Connect, "http"), (Reply::Socks, "socks5")] {
+    for (reply, scheme, start) in [
+        (Reply::Whole(SIZE), "http", "get http://localhost:1/a/b/"),
+        (Reply::Socks, "socks5", "localhostget /a/b/"),
+    ] {
         let (proxy, requests) = serve([reply]);
         let proxy = proxy.replace("http", scheme);
         let variables = [("HF_ENDPOINT", "http://localhost:1"), ("all_proxy", &proxy)];
         Machine::new().download_with(&variables).unwrap();
-        assert!(requests.recv().unwrap().trim_start_matches("connect ").starts_with("localhost"));
+        let request = requests.recv().unwrap();
+        assert!(request.starts_with(start), "{request}");
     }
 }
 
