@@ -21,6 +21,9 @@ const LIAR: &str = "liar";
 /// Precedes the name of a chapter's trainer in the record.
 const MADE: &str = "a chapter was made by ";
 
+/// A busy host can make the liar look so slow that the others do without it. The run then tests nothing, and is repeated.
+const MAX_RUNS: usize = 3;
+
 /// The record of a node's events.
 type Notes = Arc<Mutex<Vec<String>>>;
 
@@ -77,16 +80,24 @@ fn a_forged_branch_of_a_tuning_is_found_out() {
         });
         let network = &honest.spec.network;
         assert_eq!((network.optimizer, network.branches), (Optimizer::Muon, 8));
-        let training = async {
-            tokio::time::timeout(super::BOUND, train_with_a_liar(honest, other.data)).await
-        };
-        let is_caught = tokio::runtime::Runtime::new().unwrap().block_on(training);
-        assert_eq!(is_caught, Ok(true));
+
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        for _ in 0..MAX_RUNS {
+            let training = train_with_a_liar(honest.clone(), other.data.clone());
+            let bounded = async { tokio::time::timeout(super::BOUND, training).await };
+            let failed = runtime.block_on(bounded).expect("the nodes do not end");
+            // The model was right, so without a failed audit no forged branch was used.
+            if !failed.is_empty() {
+                assert!(failed.iter().any(|audit| audit.contains(LIAR)), "{failed:?}");
+                return;
+            }
+        }
+        panic!("the liar never had its turn");
     });
 }
 
-/// The liar says that it trains this run, and has other `data`. Returns whether an audit has named it.
-async fn train_with_a_liar(honest: Run, data: Data) -> bool {
+/// The liar says that it trains this run, and has other `data`. Returns the notes about failed audits.
+async fn train_with_a_liar(honest: Run, data: Data) -> Vec<String> {
     let run = || honest.clone();
     let alone = train(&run(), TrainOptions::default(), &mut |_: &Event| ()).unwrap().hash();
     let notes: [Notes; 3] = Default::default();
@@ -105,13 +116,14 @@ async fn train_with_a_liar(honest: Run, data: Data) -> bool {
     assert_eq!(ends, [Ending::Done(alone); 2], "{said:?}");
     // It may not have had its turn.
     let made = format!("{MADE}{}", notes[2].lock().unwrap()[0]);
-    let names = |message: &String| message.contains("failed an audit") && message.contains(LIAR);
-    assert!(said.iter().any(names) || !said.contains(&made), "{said:?}");
+    let failed: Vec<String> =
+        said.iter().filter(|note| note.contains("failed an audit")).cloned().collect();
+    assert!(failed.iter().any(|audit| audit.contains(LIAR)) || !said.contains(&made), "{said:?}");
     for _ in 0..2 {
         let _ = stop.send(Control::Stop).await;
     }
     let _ = lies.await.unwrap();
-    said.iter().any(names)
+    failed
 }
 
 #[test]
