@@ -186,9 +186,19 @@ fn an_idle_machine_joins_a_long_last_run() {
     owner
         .wait_for("a team", |event| is_on("training", OWNER)(event) && is_on("training", 1)(event));
 
-    // On busy cores, the whole run takes longer than one wait may.
-    owner.wait_for("half of the run", |event| event["percent"].as_u64() >= Some(50));
+    // On busy cores, each whole run takes longer than one wait may.
+    for percent in [25, 50, 75] {
+        owner.wait_for("progress", |event| event["percent"].as_u64() >= Some(percent));
+    }
     let found = owner.wait("comparison");
     assert_eq!(owner.end(), 0);
-    assert_are_runs_of_train(&machines, ALONE, &words[..3], &found);
+
+    let train = [&["train", "--json", "--seed=1"], &words[..3]].concat();
+    let mut alone = Node::start(machines.local_command(ALONE, &train));
+    assert_eq!(alone.wait("ready")["run"], found["runs"][0]["run"]);
+    for epoch in (200..1200).step_by(200) {
+        alone.wait_for("progress", |event| event["epoch"].as_u64() >= Some(epoch));
+    }
+    assert_eq!(alone.wait("done")["model"], found["runs"][0]["model"]);
+    assert_eq!(alone.end(), 0);
 }

@@ -57,12 +57,17 @@ impl Machines {
         command
     }
 
-    /// The output of a command that takes no network flags.
-    pub(crate) fn local(&self, number: usize, words: &[&str]) -> String {
+    /// A command that takes no network flags.
+    pub(crate) fn local_command(&self, number: usize, words: &[&str]) -> Command {
         let home = self.folder(&format!("home-{number}"));
         let mut command = at_home(&home, words);
         command.env("XDG_CACHE_HOME", home.join("cache"));
-        let Outcome { code, out, err } = said(command);
+        command
+    }
+
+    /// The output of a command that takes no network flags.
+    pub(crate) fn local(&self, number: usize, words: &[&str]) -> String {
+        let Outcome { code, out, err } = said(self.local_command(number, words));
         assert_eq!(code, 0, "{words:?}: {err}");
         out
     }
