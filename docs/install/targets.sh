@@ -8,5 +8,6 @@ targets=(x86_64-unknown-linux-musl aarch64-unknown-linux-musl x86_64-pc-windows-
 
 # The C code needs only headers from this compiler; Rust brings musl and the linker.
 export CC_aarch64_unknown_linux_musl=aarch64-linux-gnu-gcc
-export CFLAGS_aarch64_unknown_linux_musl="-U_FORTIFY_SOURCE -mno-outline-atomics"
+# The headers are those of glibc, so the flags avoid functions that musl lacks.
+export CFLAGS_aarch64_unknown_linux_musl="-U_FORTIFY_SOURCE -mno-outline-atomics -DMI_HAS_EXECINFOH=0"
 export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_MUSL_LINKER=rust-lld
