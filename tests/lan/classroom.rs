@@ -111,9 +111,11 @@ fn an_afternoon_in_a_classroom() {
 
     let starter = room.begin(2, &lessons[2], Some(sleeper));
     assert_eq!(room.export(VISITOR, &["--wait"]), third);
-    // It wakes up alone in the stopped run.
+    // It wakes up alone in the stopped run, unless it was surplus there and leaves for that reason first.
     room.thaw(frozen);
-    room.helpers[sleeper].wait_for("the news", says("was stopped"));
+    room.helpers[sleeper].wait_for("its leaving", |event| {
+        says("was stopped")(event) || says("has no work for this machine")(event)
+    });
     room.all_end_with(&third);
     drop(starter);
 
