@@ -372,8 +372,11 @@ impl Known {
             }
         };
 
+        if !is_task {
+            return false;
+        }
         self.note_lease(lease, from);
-        if !is_task || !self.may_lease(lease, from) || !self.leases.merge(lease) {
+        if !self.may_lease(lease, from) || !self.leases.merge(lease) {
             return false;
         }
 

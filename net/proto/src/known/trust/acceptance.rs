@@ -30,6 +30,8 @@ pub(super) struct Record {
     has_failed: bool,
     /// It has announced a result under its own lease.
     is_active: bool,
+    /// It has claimed a branch near this peer's progress, even if the claim did not count.
+    has_claimed: bool,
     /// It held checkpoints when this peer met it.
     is_senior: bool,
     /// It was met before: falling silent and returning does not make it senior.
@@ -149,7 +151,10 @@ impl Known {
             let takes_part = is_owner || self.record_of(holder).is_senior;
             let is_conceded =
                 ends_run && self.trust.contradicted.contains(&(holder, checkpoint.blob.hash));
-            return is_conceded || (takes_part && (!ends_run || self.has_start(shard, chapter)));
+            let is_finished_by_rival = ends_run && self.follows_rival(holder);
+            return is_conceded
+                || is_finished_by_rival
+                || (takes_part && (!ends_run || self.has_start(shard, chapter)));
         }
 
         let is_whole = checkpoint.from != 0
@@ -158,6 +163,13 @@ impl Known {
             || is_whole
             || self.branch_changes(chapter, shard).any(|entry| entry.change.by == holder);
         is_owner && has_trained && self.can_undo(holder, shard, chapter)
+    }
+
+    /// A paused peer cannot catch up by an audit. If it has ignored the leases of `peer` for a while, it lacks the starts
+    /// of the last chapter for good, and would never get the model.
+    fn follows_rival(&self, peer: NodeId) -> bool {
+        let record = self.record_of(peer);
+        self.own.paused && record.has_claimed && !record.has_failed
     }
 
     pub(in crate::known) fn accepts_change(&self, change: &Change, holder: NodeId) -> bool {
@@ -282,10 +294,15 @@ impl Known {
         }
     }
 
-    /// Counts a federated peer that claims a lease as active: even the loser of the race may make the winning result.
+    /// Records a peer's own claim. In a federated run it makes the peer active: even the loser of the race may make the winning result.
     pub(in crate::known) fn note_lease(&mut self, lease: Lease, from: NodeId) {
-        if self.plan.is_private() && lease.owner == from {
+        if lease.owner != from {
+            return;
+        }
+        if self.plan.is_private() {
             self.trust.records.entry(from).is_active = true;
+        } else if lease.task.in_chapter().is_some_and(|at| self.near_chapters().contains(&at)) {
+            self.trust.records.entry(from).has_claimed = true;
         }
     }
 
@@ -450,6 +467,24 @@ mod tests {
         scene.learn(B, [forged]);
         assert_eq!(latest(&scene), None);
         scene.hear(B, finished);
+        assert_eq!(latest(&scene), Some(400));
+    }
+
+    #[test]
+    fn only_a_paused_peer_takes_the_model_of_a_former_rival() {
+        let mut scene = scene();
+        scene.meet_all(&[A, B]);
+        for (chapter, claimant) in [(0, A), (39, B)] {
+            let lease = chapter_lease(scene.known.plan(), chapter, 1, claimant);
+            scene.known.merge_lease(lease, claimant, &mut scene.out);
+        }
+        scene.learn(A, [checkpoint(0, 400)]);
+        assert_eq!(latest(&scene), None);
+
+        scene.known.pause(true);
+        scene.learn(B, [checkpoint(0, 400)]);
+        assert_eq!(latest(&scene), None, "B has claimed nothing near");
+        scene.learn(A, [checkpoint(0, 400)]);
         assert_eq!(latest(&scene), Some(400));
     }
 

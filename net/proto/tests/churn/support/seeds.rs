@@ -17,6 +17,7 @@ const FIRST_FRESH: u64 = 1 << 32;
 /// Seeds that once failed a test. They run with its fixed ones.
 const REGRESSIONS: &[(&str, &[u64])] = &[
     ("a_broken_link_stops_nothing_however_long_peers_listen", &[5_554_125_277]),
+    ("one_pauses_for_ever", &[7_908_018_207]),
     ("pauses_and_other_faults", &[7_147_623_646, 8_195_954_675]),
     ("a_finished_branch_outlives_its_maker", &[910_003]),
     ("unequal_machines_share_the_last_score_without_doing_it_twice", &[910_004]),
