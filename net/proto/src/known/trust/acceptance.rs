@@ -151,9 +151,9 @@ impl Known {
             let takes_part = is_owner || self.record_of(holder).is_senior;
             let is_conceded =
                 ends_run && self.trust.contradicted.contains(&(holder, checkpoint.blob.hash));
-            let is_finished_by_rival = ends_run && self.follows_rival(holder);
+            let is_model_of_claimant = ends_run && self.takes_model_from(holder);
             return is_conceded
-                || is_finished_by_rival
+                || is_model_of_claimant
                 || (takes_part && (!ends_run || self.has_start(shard, chapter)));
         }
 
@@ -165,9 +165,9 @@ impl Known {
         is_owner && has_trained && self.can_undo(holder, shard, chapter)
     }
 
-    /// A paused peer cannot catch up by an audit. If it has ignored the leases of `peer` for a while, it lacks the starts
-    /// of the last chapter for good, and would never get the model.
-    fn follows_rival(&self, peer: NodeId) -> bool {
+    /// Whether this peer accepts the final model from `peer` without the chapters before it. A paused peer cannot catch
+    /// up by an audit, so it would otherwise wait forever for chapters whose leases it had ignored.
+    fn takes_model_from(&self, peer: NodeId) -> bool {
         let record = self.record_of(peer);
         self.own.paused && record.has_claimed && !record.has_failed
     }
@@ -471,7 +471,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_paused_peer_takes_the_model_of_a_former_rival() {
+    fn only_a_paused_peer_takes_the_model_of_a_former_claimant() {
         let mut scene = scene();
         scene.meet_all(&[A, B]);
         for (chapter, claimant) in [(0, A), (39, B)] {
