@@ -17,13 +17,13 @@ mod commands {
     mod divergence;
     mod dry_runs;
     mod embeddings;
+    mod equal_runs;
     pub(crate) mod features;
     mod growing_data;
     mod kernels;
     mod machine;
     mod models;
     mod orientation;
-    mod pins;
     mod pipes;
     mod real_sizes;
     mod screens;
@@ -55,7 +55,6 @@ mod library {
     mod examples;
     mod federated;
     pub(crate) mod jobs;
-    mod pinned;
     mod predictor;
     mod simulated_faults;
 }

@@ -13,7 +13,7 @@ use crate::{
 const MAX_LINES: usize = 60;
 const MAX_JOINING_LINES: usize = 25;
 
-/// Builds an example. `.ci/checks` sees to it that those which join need only the feature `net`.
+/// Builds an example. `.ci/full features` sees to it that those which join need only the feature `net`.
 fn example(name: &str, most_lines: usize) -> Command {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("examples/{name}.rs"));
     let source = fs::read_to_string(file).unwrap();
