@@ -2,13 +2,13 @@
 
 #![allow(clippy::print_stdout, reason = "it talks to its user")]
 
-use std::{env, error::Error, path::Path};
+use std::{error::Error, path::Path};
 
 use ffp2p::{events::Event, node::Lan};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let lan = Lan::new()?.secret(env::var("FFP2P_SECRET").ok().as_deref())?;
+    let lan = Lan::new()?;
     for run in lan.runs().await? {
         println!("{}", run.in_words());
         let id = run.run_id().short();

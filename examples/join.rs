@@ -2,13 +2,13 @@
 
 #![allow(clippy::print_stdout, reason = "it talks to its user")]
 
-use std::{env, error::Error, path::Path};
+use std::{error::Error, path::Path};
 
 use ffp2p::{events::Event, node::Lan};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let lan = Lan::new()?.secret(env::var("FFP2P_SECRET").ok().as_deref())?;
+    let lan = Lan::new()?;
     let node = lan.join(|event: &Event| println!("{}", event.to_json())).await?;
     let model = node.finish().await?;
     model.save(Path::new("joined.safetensors"))?;

@@ -13,7 +13,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     if let Some(weights) = env::args().nth(2) {
         job = job.settings(Spec::builder().features(Features::File(weights.into())));
     }
-    let lan = Lan::new()?.secret(env::var("FFP2P_SECRET").ok().as_deref())?;
+    let lan = Lan::new()?;
     let node = job.start(&lan, |event: &Event| println!("{}", event.to_json())).await?;
     node.finish().await?.save(Path::new("tuned.safetensors"))?;
     Ok(())

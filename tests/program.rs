@@ -46,6 +46,7 @@ mod lan {
     mod meeting;
     mod next_day;
     mod overnight;
+    mod room;
     mod sweeps;
     mod transfers;
 }

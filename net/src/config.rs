@@ -7,14 +7,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use ffp2p_proto::Hash;
 
-use crate::access::allow_list::Allowed;
 use crate::access::machine::Machine;
-use crate::access::secret::Secret;
 use crate::address::{self, Target, is_dialable};
 use crate::connection::ports::{DEFAULT_PORT, claim};
 use crate::connection::static_addresses::MAX_GIVEN;
 use crate::error::StartError;
-use crate::wire::about::AboutData;
+use crate::room::Room;
+use crate::wire::about::{AboutData, Resources};
 use crate::wire::greeting::{is_node_name, is_swarm_name};
 use crate::wire::limits::MAX_SPEC;
 
@@ -41,18 +40,18 @@ pub struct Config {
     pub patience: Duration,
     /// The address book: a file with the addresses of earlier peers.
     pub remembered: Option<PathBuf>,
-    /// The swarm's shared secret. Without one, anybody may connect.
-    pub secret: Option<Secret>,
+    /// The room. Only machines with its code can connect.
+    pub room: Room,
     /// The machine that the node runs on.
     pub machine: Machine,
-    /// The allow list; `None` admits every machine.
-    pub allowed: Option<Allowed>,
+    /// Measures this machine, for a visitor that lists the room. It may block.
+    pub resources: fn() -> Resources,
     /// Bandwidth limit in each direction, in Mbit/s.
     pub limit_mbit: Option<u32>,
 }
 
 impl Default for Config {
-    /// Listens on the default port of every interface, and uses multicast DNS.
+    /// Listens on the default port of every interface, uses multicast DNS, and is in this machine's room.
     fn default() -> Self {
         Self {
             name: "node".to_owned(),
@@ -65,9 +64,9 @@ impl Default for Config {
             rendezvous: None,
             patience: Duration::ZERO,
             remembered: None,
-            secret: None,
+            room: Room::default(),
             machine: Machine::new(),
-            allowed: None,
+            resources: Resources::default,
             limit_mbit: None,
         }
     }
@@ -116,14 +115,22 @@ impl Config {
         Ok(())
     }
 
-    /// A digest of the swarm, the secret and whether there is an allow list. It tells nothing without the machine's key.
+    /// A digest of the swarm and the room, which outlasts a new code. It tells nothing without the machine's key.
     #[doc(hidden)]
     pub fn access_digest(&self) -> Hash {
-        let secret = self.secret.as_ref().map(Secret::prologue).unwrap_or_default();
-        let has_list = [u8::from(self.allowed.is_some())];
-        Hash::of(
-            &self.machine.sign(&[b"ffp2p-a1", self.swarm.as_bytes(), &has_list, &secret].concat()),
-        )
+        self.access_digests().first().copied().unwrap_or(Hash([0; 32]))
+    }
+
+    /// All digests that this machine may have recorded for the swarm and the room, the [lasting](Self::access_digest) one first.
+    #[doc(hidden)]
+    pub fn access_digests(&self) -> Vec<Hash> {
+        // Stored digests have a zero here. With a one, the run admitted only some machines, so no room matches it.
+        let digest = |id: Hash| {
+            Hash::of(
+                &self.machine.sign(&[b"ffp2p-a1", self.swarm.as_bytes(), &[0], &id.0].concat()),
+            )
+        };
+        self.room.ids().into_iter().map(digest).collect()
     }
 
     /// Validates the settings and parses the peer addresses, each paired with its original text.

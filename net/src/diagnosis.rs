@@ -432,7 +432,7 @@ mod tests {
         assert_eq!(codes(&report(), Echo::Heard), ["nobody"]);
         assert_eq!(codes(&report(), Echo::Silent), ["multicast-not-heard"]);
         assert_eq!(codes(&report(), Echo::Failed(PORT_TAKEN.to_owned())), ["multicast-port-taken"]);
-        let version = with(Refusal::OtherVersion("0.0.9".to_owned()));
+        let version = with(Refusal::OtherVersion { version: "0.0.9".to_owned(), name: None });
         assert_eq!(codes(&version, Echo::Heard), ["other-version"]);
         let old = with(Refusal::Handshake(Rejection::OtherVersion));
         assert_eq!(codes(&old, Echo::Heard), ["other-version"]);

@@ -45,9 +45,11 @@ use crate::io::{Io, WorkResult};
 use crate::nodes::Nodes;
 use crate::nodes::local_node::{LocalNode, Wakeup};
 use crate::paths::Paths;
+use crate::room::handover::Handover;
+use crate::wire::about::Resources;
 use crate::wire::frames::direct::Frame;
 use crate::wire::frames::{Answer, Envelope, RequestKind};
-use crate::wire::messages::{PeerAddresses, decode_presence};
+use crate::wire::messages::{PeerAddresses, decode_presence, decode_resources, encode_resources};
 use crate::wire::node_id::{Slot, peer_id};
 
 /// Interval of peer exchange.
@@ -55,6 +57,9 @@ const ASK_FOR_PEERS: Duration = Duration::from_secs(3);
 
 /// Interval of saving the address book.
 const SAVE_ADDRESSES: Duration = Duration::from_secs(10);
+
+/// Interval of reading the room's file, in which another process may have changed the code.
+const FOLLOW_ROOM: Duration = Duration::from_secs(1);
 
 /// A refused peer stays connected this long, so that it gets our greeting and can name the reason too.
 const REFUSAL_DELAY: Duration = Duration::from_secs(1);
@@ -76,6 +81,8 @@ pub(crate) struct Duties {
     pub(crate) discovery: Discovery,
     pub(crate) search: SearchLog,
     pub(crate) certified: Certified,
+    pub(crate) handover: Handover,
+    pub(crate) resources: fn() -> Resources,
     pub(crate) aborted: AbortedHandshakes,
     pub(crate) paths: Paths,
     pub(crate) nodes: Nodes,
@@ -136,6 +143,12 @@ impl Duties {
                     self.close(at.peer);
                 }
             }
+            Command::Dismiss(machine) => {
+                let peers = self.connections.peers().iter();
+                for (id, _) in peers.filter(|(_, peer)| peer.machine() == machine) {
+                    self.io.send(id, Frame::Removed);
+                }
+            }
             Command::Report(reply) => {
                 let run = node.listed().run;
                 let report = self.report(run);
@@ -151,6 +164,7 @@ impl Duties {
 
     /// Tells nodes and peers what the last event has changed.
     pub(crate) fn settle(&mut self) {
+        self.settle_room();
         if self.nodes.remove_departed(&mut self.io) {
             self.search.forget_refusals();
         }
@@ -158,6 +172,20 @@ impl Duties {
         if self.settled.replace(revision) != Some(revision) {
             self.nodes.update(&mut self.io, self.connections.peers());
             self.send_presence();
+        }
+    }
+
+    fn settle_room(&mut self) {
+        for outsider in self.handover.settle(&self.io, self.connections.peers()) {
+            self.close(outsider);
+        }
+
+        // Those who lacked the former code may have this one.
+        if self.handover.has_changed() {
+            self.search.forget_refusals();
+            self.nodes.forget_problems();
+            self.aborted.forget(|_| true);
+            self.dialer.retry_now(Instant::now());
         }
     }
 
@@ -225,9 +253,14 @@ impl Duties {
         self.presence.start_over(&id);
         self.settled = None;
 
-        let machine = self.certified.machine_of(&id);
+        let proof = self.certified.proof_of(&id);
+        let machine = proof.map(|proof| proof.machine);
         if !self.connections.on_established(&mut self.dialer, id, machine, connection, at) {
             return self.close(id);
+        }
+
+        if let Some(proof) = proof {
+            self.handover.connected(id, proof.revision);
         }
 
         let origin = if at.is_listener() {
@@ -242,11 +275,35 @@ impl Duties {
 
     fn on_identified(&mut self, id: PeerId, info: &identify::Info) {
         self.settled = None;
+        let is_new =
+            self.connections.peers().get(&id).is_some_and(|peer| peer.greeting().is_none());
         if let Err(why) = self.connections.on_identified(&mut self.io, &mut self.dialer, id, info) {
             if let Some(ip) = self.connections.peers().get(&id).and_then(Peer::ip) {
                 self.search.refused(&[ip], ip.to_string(), &why);
             }
             self.refused.entry(id).or_insert_with(Instant::now);
+        } else if is_new {
+            self.on_member(id);
+        }
+    }
+
+    /// Handles a peer that has proved the code, and has our version and swarm.
+    fn on_member(&mut self, id: PeerId) {
+        let Some(peer) = self.connections.peers().get(&id) else { return };
+        self.search.admitted(peer);
+        if let Some(greeting) = peer.greeting()
+            && peer.machine() != self.nodes.machine()
+            && self.handover.room().meet(peer.machine(), &greeting.name)
+        {
+            self.handover.save_met(&mut self.io);
+        }
+
+        if peer.is_visitor() {
+            let measure = self.resources;
+            self.io.work.spawn_blocking(move || {
+                let bytes = encode_resources(measure()).unwrap_or_default();
+                WorkResult::Tell(id, Frame::Resources(bytes.into()))
+            });
         }
     }
 
@@ -267,6 +324,7 @@ impl Duties {
         self.dialer.gone(id, peer.is_visitor() && !was_silent, now);
         self.presence.start_over(id);
         self.refused.remove(id);
+        self.handover.gone(id);
         self.settled = None;
     }
 
@@ -354,6 +412,8 @@ impl Duties {
                 let peers = self.connections.peers();
                 self.dialer.on_resolved(&mut self.io, peers, index, addresses);
             }
+            Ok(WorkResult::Tell(id, frame)) => _ = self.io.send(&id, frame),
+            Ok(WorkResult::Room(work)) => self.handover.on_done(work),
             Ok(WorkResult::Saved(Ok(()))) => {}
             Ok(WorkResult::Saved(Err(error))) => {
                 tracing::warn!("the addresses of peers cannot be saved: {error}");
@@ -392,6 +452,9 @@ impl Duties {
             self.close(id);
         }
 
+        if round(ticks, FOLLOW_ROOM).is_some() {
+            self.handover.follow_file(&mut self.io);
+        }
         self.presence.retry();
         self.send_presence();
         self.report_aborted(now);
@@ -423,6 +486,19 @@ impl Duties {
                     node.on_ping(&mut self.io, &id, round_trip);
                 }
             }
+            Frame::Resources(bytes) => {
+                if let Ok(resources) = decode_resources(&bytes) {
+                    self.connections.set_resources(&id, resources);
+                }
+            }
+            // A peer that was cut off may still have frames under way.
+            Frame::NewCode(_) | Frame::Removed if !self.connections.peers().contains(&id) => {}
+            Frame::NewCode(bytes) => {
+                if self.handover.on_new_code(&mut self.io, &bytes) {
+                    self.connections.confirm_new_code(&id);
+                }
+            }
+            Frame::Removed => self.handover.room().be_removed(),
             Frame::Note { from, to, note } => {
                 let peers = self.connections.peers();
                 if let Some(peer) = peers.get(&id)
@@ -531,7 +607,7 @@ impl Duties {
         match failed {
             Some(peer) => {
                 let ips = self.dialer.ips_of(&peer);
-                self.dialer.give_up(peer);
+                self.dialer.set_aside(peer, Instant::now());
                 self.on_rejected(&[&ips[..], &[at.ip()]].concat(), at.to_string(), why);
             }
             // A `--peer` address: the dialer has already reported it.

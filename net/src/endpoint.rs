@@ -34,6 +34,7 @@ use crate::io::{Io, behaviour};
 use crate::nodes::Nodes;
 use crate::nodes::local_node::{LocalNode, NodeParts};
 use crate::paths::Paths;
+use crate::room::handover::Handover;
 use crate::wire::greeting::Greeting;
 use crate::wire::limits::MAX_NODES;
 use crate::wire::node_id::{Slot, node_id};
@@ -64,10 +65,10 @@ impl Endpoint {
             Greeting { visits: config.visits, ..Greeting::new(&config.name, &config.swarm) };
 
         let certified = Certified::default();
-        let secret = config.secret.as_ref();
-        let allowed = config.allowed.clone();
-        let handshake = Handshake::new(&pair, &config.machine, secret, allowed, certified.clone())
-            .map_err(|error| StartError::Setup(error.to_string()))?;
+        config.room.open()?;
+        let handshake =
+            Handshake::new(&pair, &config.machine, config.room.clone(), certified.clone())
+                .map_err(|error| StartError::Setup(error.to_string()))?;
         let limit = Limit::new(config.limit_mbit);
         let mut swarm = behaviour::swarm(pair, &greeting, handshake, &limit)?;
 
@@ -88,6 +89,8 @@ impl Endpoint {
             connections: Connections::new(greeting),
             search: SearchLog::new(config.mdns, config.rendezvous.clone()),
             certified,
+            handover: Handover::new(config.room.clone()),
+            resources: config.resources,
             discovery,
             aborted: AbortedHandshakes::default(),
             paths: Paths::default(),

@@ -8,6 +8,7 @@ use ffp2p_proto::NodeId;
 use crate::connection::static_addresses::MAX_GIVEN;
 use crate::connection::unreachable::DialFailure;
 use crate::discovery::report::Report;
+use crate::room::RoomError;
 use crate::wire::greeting::{MAX_NODE_NAME, MAX_SWARM_NAME};
 use crate::wire::limits::MAX_SPEC;
 
@@ -21,6 +22,9 @@ pub enum StartError {
     /// The node's name is not allowed.
     #[error("\"{0}\" cannot name a node: use 1 to {max} letters, digits, '.', '-' and '_'", max = MAX_NODE_NAME)]
     NodeName(String),
+    /// The room cannot be entered.
+    #[error(transparent)]
+    Room(#[from] RoomError),
     /// The spec is too long.
     #[error("the run's spec has {0} bytes, at most {max} can be shared: shorten it", max = MAX_SPEC)]
     SpecTooLarge(usize),

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinHandle;
 
+use crate::access::machine::MachineId;
 use crate::connection::peers::PeerInfo;
 use crate::discovery::report::Report;
 use crate::error::FetchError;
@@ -42,6 +43,7 @@ pub(crate) enum Command {
     SetOffer(Option<Offer>),
     SetSeats(Option<Seats>),
     Disconnect(NodeId),
+    Dismiss(MachineId),
     Describe(Progress),
     SetContribution(Contribution),
     FetchContribution(NodeId, oneshot::Sender<Contribution>),
@@ -270,6 +272,11 @@ impl Handle {
     /// The connected processes; `None` once the node is shut down.
     pub async fn endpoints(&self) -> Option<Vec<PeerInfo>> {
         self.ask(Command::ListEndpoints).await
+    }
+
+    /// Tells a machine that it is removed from the room, so that it ends its nodes. [`Room::renew`](crate::Room::renew) keeps it out.
+    pub fn dismiss(&self, machine: MachineId) {
+        self.queue(Command::Dismiss(machine));
     }
 
     /// Sets the blobs for peers that have no run. They are served as long as the endpoint lives.

@@ -7,17 +7,15 @@
 //! - `config`, `handle`, `event`, `error` and `survey` are the public interface.
 //! - An `endpoint` has the key and the connections, which its `nodes` share.
 //! - `discovery` finds peers, and `diagnosis` explains why nodes cannot connect.
-//! - `access` is the handshake: secret, machine identity and allow list.
+//! - `room` keeps the code, and `access` is the handshake that proves it.
 //! - `connection` listens, dials and tracks connected peers.
 //! - `paths` keeps each connection on the fastest link.
 //! - `exchange` handles requests, broadcasts and blobs; `wire` encodes them.
 //! - `io` wraps libp2p and the event queue.
 //! - `event_loop` owns the swarm, and `dispatch` routes its events.
-//! - `compat` has the names of earlier versions.
 
 mod access;
 mod address;
-mod compat;
 mod config;
 mod connection;
 mod diagnosis;
@@ -32,16 +30,13 @@ mod handle;
 mod io;
 mod nodes;
 mod paths;
+mod room;
 mod survey;
 mod wire;
 
-pub use access::allow_list::{Allowed, AllowedError};
 pub use access::machine::{Machine, MachineId, MachineIdError};
 pub use access::refusal::{Refusal, Rejection};
-pub use access::secret::{Secret, SecretError};
 pub use address::parse_listen;
-#[expect(deprecated, reason = "the old names stay public")]
-pub use compat::{ALONE_AFTER, KeptOut, MAX_BROADCAST, MAX_MESSAGE, MIN_SECRET, Unreached};
 pub use config::{Config, Listen, RunInfo};
 pub use connection::ports::DEFAULT_PORT;
 pub use connection::unreachable::{UnreachablePeer, Via};
@@ -67,8 +62,9 @@ pub use io::counters::{Link, Traffic};
 pub use paths::interfaces::{is_nearby, lan_address};
 #[doc(hidden)]
 pub use paths::wireless::is_wireless;
+pub use room::{Exit, Room, RoomError, SECRET_VARIABLE, files::is_room_file};
 pub use survey::{Found, Survey, survey};
-pub use wire::about::{About, AboutData, Activity, Contribution, Described, Progress};
+pub use wire::about::{About, AboutData, Activity, Contribution, Described, Progress, Resources};
 #[cfg(any(test, fuzzing))]
 pub use wire::fuzz;
 pub use wire::greeting::{MAX_NODE_NAME, is_node_name, to_node_name};

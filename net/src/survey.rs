@@ -48,7 +48,7 @@ impl Found {
 pub struct Survey {
     /// The runs, each as one peer describes it.
     pub runs: Vec<Found>,
-    /// Addresses of nodes whose secret differs from ours.
+    /// Addresses of nodes in other rooms.
     pub locked: Vec<String>,
 }
 

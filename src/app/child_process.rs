@@ -13,6 +13,8 @@ use std::{
     time::Duration,
 };
 
+pub(crate) use ffp2p_net::SECRET_VARIABLE;
+
 use super::view::MESSAGES_VARIABLE;
 
 /// A child that is killed when this is dropped. Once it has exited, requests to it do nothing.
@@ -92,9 +94,6 @@ impl Drop for ChildProcess {
         self.stop(Duration::ZERO);
     }
 }
-
-/// Hands a secret to the program. Other users can read a command line.
-pub(crate) const SECRET_VARIABLE: &str = "FFP2P_SECRET";
 
 /// The line on standard input that ends `join --hold`.
 pub(crate) const GO: &str = "go";

@@ -167,7 +167,7 @@ pub(crate) fn store(name: &str, _: &Path) -> Option<Kind> {
 /// A run's folder in a store.
 pub(crate) fn run_in_store(name: &str, _: &Path) -> Option<Kind> {
     match name {
-        "spec.json" | "version" | "flags.json" | "needs-secret" | "needs-allow-list"
+        "spec.json" | "version" | "flags.json" | "room" | "needs-secret" | "needs-allow-list"
         | "requests" | "quick.safetensors" | "facts.redb" | "facts.damaged" => Some(Kind::File),
         "blobs" => Some(Kind::Folder(|name, _| {
             is_hex(name.trim_suffix(".damaged"), HASH).then_some(Kind::File)
@@ -186,7 +186,9 @@ pub(crate) fn sweeps(name: &str, _: &Path) -> Option<Kind> {
 /// The folder of one sweep. A helper's has a store for each run.
 pub(crate) fn sweep(name: &str, _: &Path) -> Option<Kind> {
     match name {
-        "plan.json" | "results.json" | "needs-secret" | "needs-allow-list" => Some(Kind::File),
+        "plan.json" | "results.json" | "room" | "needs-secret" | "needs-allow-list" => {
+            Some(Kind::File)
+        }
         _ => is_hex(name, SHORT_HASH).then_some(Kind::Folder(store)),
     }
 }

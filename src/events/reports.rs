@@ -92,7 +92,7 @@ pub(crate) enum Report {
         #[serde(flatten)]
         facts: RunFacts,
     },
-    /// Of `runs`: a node whose secret this machine lacks.
+    /// Of `runs`: a node of another room.
     #[serde(rename = "run")]
     Locked {
         /// Always null.
@@ -101,6 +101,38 @@ pub(crate) enum Report {
         at: String,
         /// Always true.
         locked: bool,
+    },
+    /// Of `room`: a machine that has the room's code. What it does not say is null.
+    Machine {
+        /// Its name.
+        name: String,
+        /// Its identity.
+        id: Option<String>,
+        /// Its IP address; null for this machine.
+        address: Option<String>,
+        /// Its version of ffp2p.
+        version: Option<String>,
+        /// The cores that it may use.
+        cores: Option<u32>,
+        /// The free bytes on the disk that holds its runs.
+        free_disk: Option<u64>,
+        /// Whether it is this machine.
+        own: bool,
+        /// `working`, `serving`, `idle`, `paused`, `looking` (it runs no node), `other-version` or `absent`.
+        state: &'static str,
+        /// What it does, in words.
+        activity: String,
+        /// What to do so that it helps, or null.
+        remedy: Option<String>,
+    },
+    /// Of `room remove`.
+    Removal {
+        /// The names of the machines that were removed.
+        removed: Vec<String>,
+        /// The names of the other machines that have the new code.
+        reached: Vec<String>,
+        /// The names of those that still have the old one.
+        missed: Vec<String>,
     },
     /// Of `runs` and `status`: a job whose training has not begun, so that its run has no id yet.
     Preparing {

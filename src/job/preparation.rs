@@ -234,7 +234,7 @@ impl Job {
         Some(Arc::new(invite_helpers(
             env,
             network,
-            sharing_note(&self.config, network),
+            sharing_note(&self.config),
             self.audit_percent,
             sink,
         )))
@@ -249,7 +249,7 @@ pub(crate) fn invite_helpers(
     audit_percent: u64,
     sink: &mut dyn EventSink,
 ) -> PhotoOwner {
-    let unlock = if network.secret.is_some() { " --secret" } else { "" };
+    let unlock = if network.room.is_given() { " --secret" } else { "" };
     let command = format!("`ffp2p join{unlock}`");
     let invitation = Note::new(format!("on the other machines, type {command} now"));
     note(sink, invitation.headline(Topic::Invite, format!("run {command} on other machines")));

@@ -71,7 +71,7 @@ impl Job {
             }
         }
 
-        if let Some(text) = exposure_note(&run.spec, &lan.network)
+        if let Some(text) = exposure_note(&run.spec)
             && !self.shares_features(env)
         {
             note(&mut sink, text);

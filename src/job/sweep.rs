@@ -28,15 +28,17 @@ use crate::{
     model::{Model, ModelError, Which, baseline_file},
     node::{
         JoinError, Lan, Network,
-        joining::network::{JobRuntime, is_restricted, machine_identity, record_run},
-        open_network_warning,
+        joining::network::{JobRuntime, machine_identity, record_run},
         sweep::{
             Member, MemberOptions, Place, Plan, PlannedRun, Purpose, Reporter, Saved, SetFacts,
             Settings, SweepInputs, check_runs,
         },
     },
     spec::{Run, SpecBuilder},
-    store::kept::catalogue::{Catalogue, Entry, Role, Scope, Storage},
+    store::{
+        Audience,
+        kept::catalogue::{Catalogue, Entry, Role, Scope, Storage},
+    },
     system::{
         activity::Working,
         control::CONTROL_POLL,
@@ -267,11 +269,7 @@ impl Sweep {
             Some(network) => {
                 catalogue.load_requests(&draft, env.requests());
                 if let Some(saved) = &saved {
-                    saved.enforce_guards(network.secret.is_some(), network.allowed.is_some())?;
-                }
-                let is_open = network.secret.is_none() && !is_restricted(env, network, plan.id());
-                if let Some(warning) = open_network_warning(&first.run, is_open) {
-                    note(sink, warning);
+                    saved.enforce(&Audience::of(network))?;
                 }
                 record_run(env, &catalogue, draft, first.ticket.take(), network, true)
             }

@@ -17,6 +17,8 @@ mod peers;
 mod persistence;
 mod quick_fit;
 mod reporting;
+#[cfg_attr(not(feature = "cli"), expect(dead_code, reason = "only commands list the room"))]
+pub(crate) mod room;
 mod sharing;
 mod shell;
 pub(crate) mod sweep;
@@ -27,13 +29,13 @@ pub(crate) use blobs::BlobStore;
 pub use driver::Node;
 pub(crate) use error::MAX_MACHINES;
 pub use error::NodeError;
-pub use ffp2p_net::{Config as Network, Listen};
+pub use ffp2p_net::{Config as Network, Listen, Room};
 pub use joining::{FoundRun, JoinError, Lan};
 pub(crate) use peers::{
     announcement::Announcement,
     departure::{Departure, Dismissal, Finished, Fits, Move, OwnState},
 };
-pub(crate) use reporting::{Names, time_shares, warning as open_network_warning};
+pub(crate) use reporting::{Names, time_shares};
 pub(crate) use sharing::Arrival;
 pub(crate) use shell::input_of;
 pub use types::{Control, Ending, Settings};

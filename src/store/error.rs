@@ -70,15 +70,24 @@ pub enum StoreError {
         "{0} nodes of this run keep their work on this host already; name a folder with --store DIR"
     )]
     Full(usize),
-    /// The run had a secret or an allow list, and would go on without it.
+    /// The run had a secret, and would go on without it.
     #[error(
-        "this run was locked with {flag}: give that again, or delete {} to do without",
+        "this run was locked with --secret: give that again, or delete {} to share it with this machine's room",
         shown_path(file)
     )]
     #[non_exhaustive]
     Locked {
-        /// The flag that gives it: `--secret` or `--allow`.
-        flag: &'static str,
+        /// The file that records it.
+        file: PathBuf,
+    },
+    /// The run admitted only listed machines, and a room admits all its members.
+    #[error(
+        "this run admitted only the machines of an --allow list. Finish it alone with `ffp2p train`, or take the \
+         other machines out with `ffp2p room remove`, and delete {}",
+        shown_path(file)
+    )]
+    #[non_exhaustive]
+    Restricted {
         /// The file that records it.
         file: PathBuf,
     },

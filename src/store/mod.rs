@@ -3,6 +3,8 @@
 //! Rule: a checkpoint counts as stored only once it would survive a power cut. Only its owner or
 //! the user deletes it, apart from the bound in `kept::helped`.
 
+#[cfg(feature = "net")]
+mod audience;
 mod database_file;
 mod disk;
 #[cfg(test)]
@@ -22,6 +24,8 @@ pub use error::{Durability, StoreError};
 pub(crate) use files::check_store;
 pub(crate) use files::{is_earlier_format, read_blob};
 pub(crate) use origin::{Origin, Untrained, other_version};
-pub(crate) use state_dir::Guard;
+pub(crate) use state_dir::had_allow_list;
 pub use state_dir::{KeptRun, StateDir, StoreUser};
 pub(crate) use writer::Writer;
+#[cfg(feature = "net")]
+pub(crate) use {audience::Audience, state_dir::run_folder};

@@ -363,108 +363,46 @@ fn size(folder: &Path) -> (u64, SystemTime) {
     (bytes, newest)
 }
 
-/// Records that a run was protected, so that it is not resumed unprotected. The secret is not stored.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Guard {
-    Secret,
-    AllowList,
+/// The run's folder in this store, and then in its other stores: those of a state directory, or with `siblings` all adjacent ones.
+#[cfg(feature = "net")]
+pub(super) fn run_folders(disk: &Disk, siblings: bool) -> Vec<PathBuf> {
+    let mut own = disk.blobs().to_owned();
+    own.pop();
+    let id = own.file_name().and_then(|id| id.to_str()).unwrap_or_default().to_owned();
+
+    let mut folders = vec![own];
+    // A state directory names the folder of a run's stores by the beginning of its id.
+    if let Some(folder) = disk.store().parent()
+        && (siblings || id.get(..NAME).is_some_and(|name| folder.ends_with(name)))
+    {
+        folders.extend(Disk::stores(folder).iter().map(|store| run_folder(store, &id)));
+    }
+    folders
 }
 
-impl Guard {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Secret => "needs-secret",
-            Self::AllowList => "needs-allow-list",
-        }
-    }
+/// The folder of the run with this id in a store.
+pub(crate) fn run_folder(store: &Path, id: &str) -> PathBuf {
+    store.join(RUNS).join(id)
+}
 
-    fn file(self, disk: &Disk) -> PathBuf {
-        disk.blobs().with_file_name(self.name())
+impl KeptRun {
+    /// The run's folder in each of its stores.
+    pub(crate) fn folders(&self) -> impl Iterator<Item = PathBuf> {
+        let id = self.id().to_string();
+        self.stores.iter().map(move |store| run_folder(store, &id))
     }
+}
 
-    pub(crate) fn is_recorded_for(self, run: &KeptRun) -> bool {
-        let id = run.id().to_string();
-        run.stores.iter().any(|store| self.is_recorded_in(&store.join(RUNS).join(&id)))
-    }
+/// Whether the run in this folder admitted only listed machines. No room is known to be that small.
+pub(crate) fn had_allow_list(run: &Path) -> bool {
+    is_marked(&run.join(NEEDS_ALLOW_LIST))
+}
 
-    /// Whether a run's folder in a store has this guard's marker.
-    pub(crate) fn is_recorded_in(self, run: &Path) -> bool {
-        run.join(self.name()).exists()
-    }
+pub(super) const NEEDS_ALLOW_LIST: &str = "needs-allow-list";
 
-    fn with_flags(has_secret: bool, has_allow_list: bool) -> [(Self, bool, &'static str); 2] {
-        [(Self::Secret, has_secret, "--secret"), (Self::AllowList, has_allow_list, "--allow")]
-    }
-
-    /// Refuses if a run in a store had a guard that is not given. It opens no store.
-    #[cfg(feature = "net")]
-    pub(crate) fn check(
-        store: &Path,
-        run: Hash,
-        has_secret: bool,
-        has_allow_list: bool,
-    ) -> Result<(), StoreError> {
-        Self::check_folder(&store.join(RUNS).join(run.to_string()), has_secret, has_allow_list)
-    }
-
-    /// Refuses if `folder` has the marker of a guard that is not given.
-    #[cfg(feature = "net")]
-    pub(crate) fn check_folder(
-        folder: &Path,
-        has_secret: bool,
-        has_allow_list: bool,
-    ) -> Result<(), StoreError> {
-        for (guard, is_given, flag) in Self::with_flags(has_secret, has_allow_list) {
-            if !is_given && guard.is_recorded_in(folder) {
-                return Err(StoreError::Locked { flag, file: folder.join(guard.name()) });
-            }
-        }
-        Ok(())
-    }
-
-    /// The names of the marker files for the guards that are given.
-    #[cfg(feature = "net")]
-    pub(crate) fn markers(
-        has_secret: bool,
-        has_allow_list: bool,
-    ) -> impl Iterator<Item = &'static str> {
-        let guards = Self::with_flags(has_secret, has_allow_list).into_iter();
-        guards.filter_map(|(guard, is_given, _)| is_given.then_some(guard.name()))
-    }
-
-    /// Records the guards that are given, and refuses if one that the run had is missing. `siblings` also
-    /// checks the adjacent stores.
-    pub(crate) fn enforce(
-        disk: &Disk,
-        has_secret: bool,
-        has_allow_list: bool,
-        siblings: bool,
-    ) -> Result<(), StoreError> {
-        for (guard, is_given, flag) in Self::with_flags(has_secret, has_allow_list) {
-            if is_given && !guard.file(disk).exists() {
-                write_atomic(&guard.file(disk), b"")?;
-            } else if !is_given && let Some(file) = guard.recorded(disk, siblings) {
-                return Err(StoreError::Locked { flag, file });
-            }
-        }
-        Ok(())
-    }
-
-    /// The marker file in this store, or in another store of the run: in a state directory, or with `siblings`.
-    pub(crate) fn recorded(self, disk: &Disk, siblings: bool) -> Option<PathBuf> {
-        let own = self.file(disk);
-        let within = own.strip_prefix(disk.store()).ok()?.to_owned();
-        // A state directory names the folder of a run's stores by the beginning of its id.
-        let id = own.parent()?.file_name()?.to_str()?;
-        let mut files = vec![own.clone()];
-        if let Some(folder) = disk.store().parent()
-            && (siblings || id.get(..NAME).is_some_and(|name| folder.ends_with(name)))
-        {
-            files.extend(Disk::stores(folder).iter().map(|store| store.join(&within)));
-        }
-        // A marker that cannot be examined counts as present.
-        files.into_iter().find(|file| file.try_exists().unwrap_or(*file == own))
-    }
+/// A marker that cannot be examined counts as present.
+pub(super) fn is_marked(marker: &Path) -> bool {
+    marker.try_exists().unwrap_or_else(|error| error.kind() != std::io::ErrorKind::NotADirectory)
 }
 
 #[cfg(test)]

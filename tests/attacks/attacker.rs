@@ -14,7 +14,7 @@ use ffp2p::{
         checkpoint::{encode, encode_change},
     },
 };
-use ffp2p_net::{BlobSource, Config, Event, Handle, Listen, RunInfo, spawn};
+use ffp2p_net::{BlobSource, Config, Event, Handle, RunInfo, spawn};
 use ffp2p_proto::{
     BlobRef, Change, Checkpoint, Hash, Heartbeat, Lease, Message, NodeId, Plan, ShardId, Task, Term,
 };
@@ -74,8 +74,7 @@ impl Attacker {
         let spec = run.spec.clone();
         let info =
             RunInfo { id: spec.run_id(), spec: spec.canonical().into(), name: None, data: None };
-        let listen = Listen::At(vec!["127.0.0.1:0".parse().unwrap()]);
-        let config = Config { listen, peers, mdns: false, run: Some(info), ..Config::default() };
+        let config = Config { run: Some(info), ..crate::support::inside::local("node", peers) };
         let blobs = Arc::new(Blobs::default());
         let (net, events) = spawn(config, Arc::clone(&blobs) as Arc<dyn BlobSource>).await.unwrap();
         let plan = spec.plan();

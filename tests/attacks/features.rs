@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use ffp2p_net::{BlobSource, Config, Event, Listen, NoBlobs, RunInfo, spawn};
+use ffp2p_net::{BlobSource, Config, Event, NoBlobs, RunInfo, spawn};
 use ffp2p_proto::{BlobRef, Hash, NodeId};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -69,12 +69,10 @@ fn keys_that_vouch_for_each_others_features_are_all_found() {
     let mut owner = machines.join(0, &[&["--share-photos"], &job[..]].concat());
 
     let config = |run: Option<Hash>| Config {
-        listen: Listen::At(vec!["127.0.0.1:0".parse().unwrap()]),
-        mdns: false,
         rendezvous: Some(machines.folder("meet")),
         visits: true,
         run: run.map(|id| RunInfo { id, spec: Bytes::new(), name: None, data: None }),
-        ..Config::default()
+        ..crate::support::inside::local("node", Vec::new())
     };
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let arrival = async {

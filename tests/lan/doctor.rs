@@ -38,7 +38,7 @@ impl Machines {
         let mut command = self.lan.command(number, &ffp2p(words));
         let home = self.home(number);
         command.arg(format!("--rendezvous={}", home.join("meet").display()));
-        command.env("XDG_STATE_HOME", home).env("FFP2P_SECRET", secret);
+        command.env("XDG_STATE_HOME", home).env("FFP2P_SECRET", format!("the room of {secret}"));
         command
     }
 

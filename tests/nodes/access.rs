@@ -2,13 +2,7 @@
 //!
 //! Rule: a machine without the secret learns only that it needs one.
 
-use std::{
-    io::{Read as _, Write as _},
-    path::Path,
-    process::{Command, Stdio},
-    sync::mpsc::{RecvTimeoutError, sync_channel},
-    time::Duration,
-};
+use std::{path::Path, process::Command};
 
 use crate::support::{Node, Outcome, ffp2p, said};
 
@@ -20,6 +14,7 @@ const LONG: &[&str] = &["--data=digits:200+50", "--layers=784,16", "--epochs=900
 /// A command of a user who knows `secret`, with the nodes of this host in `folder`.
 fn with(secret: &str, folder: &Path, words: &[&str]) -> Command {
     let mut command = ffp2p(words);
+    command.env("XDG_STATE_HOME", folder.with_file_name(format!("home of {secret}")));
     command.env("FFP2P_SECRET", secret).arg("--no-mdns");
     command.arg(format!("--rendezvous={}", folder.display()));
     command
@@ -36,25 +31,25 @@ fn a_locked_run_is_there_for_those_who_have_its_secret() {
     let mut first = Node::start(with("", &meet, &[&["join", "--json", &key], LONG].concat()));
     first.wait("training");
     for (secret, words, says) in [
-        ("", &["join"][..], "is locked: give its secret with --secret"),
-        ("", &["status"], "is locked: give its secret"),
-        ("wrong horse", &["join"], "has another secret"),
+        ("", &["status"][..], "is in another room; to join it, type `ffp2p room join`"),
+        ("wrong horse", &["status"], "its secret is not the one that was given"),
         ("horse", &["join"], "a secret has 8 to"),
         ("", &["join", "--secret"], "no terminal to type it at"),
         ("", &["join", "--secret=/nowhere"], "--secret /nowhere: "),
-        ("", &["join", "--allow=/nowhere"], "--allow /nowhere: "),
+        ("", &["room", "join", SECRET], "other users can read a command line"),
+        ("", &["room", "join"], "no code was given"),
     ] {
         let Outcome { code, out, err } = said(with(secret, &meet, words));
         assert_eq!((code, out.as_str(), err.lines().count()), (2, "", 1), "{words:?}: {err}");
         assert!(err.contains(says), "{words:?}: {err}");
     }
-    let kept_out = "and this one do not meet";
+    let kept_out = "is not in this room";
     first.wait_for("note", |event| {
         event["message"].as_str().is_some_and(|text| text.contains(kept_out))
     });
     let runs = said(with("", &meet, &["runs"])).out;
-    assert!(runs.starts_with("locked  at ") && !runs.contains("digits"), "{runs}");
-    assert!(said(with(SECRET, &meet, &["runs"])).out.contains("locked, with your secret"));
+    assert!(runs.contains("is in another room") && !runs.contains("digits"), "{runs}");
+    assert!(said(with(SECRET, &meet, &["runs"])).out.contains("digits"));
     let Outcome { code, out: status, .. } = said(with(SECRET, &meet, &["status"]));
     assert!(code == 0 && status.contains("784"), "{status}");
     let mut second = Node::start(with(SECRET, &meet, &["join", "--json"]));
@@ -65,43 +60,17 @@ fn a_locked_run_is_there_for_those_who_have_its_secret() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_secret_is_asked_for_at_a_terminal() {
-    let meet = tempfile::tempdir().unwrap();
-    let mut first = Node::start(with(SECRET, meet.path(), &[&["join", "--json"], LONG].concat()));
+    let temp = tempfile::tempdir().unwrap();
+    let meet = temp.path().join("ffp2p");
+    let mut first = Node::start(with(SECRET, &meet, &[&["join", "--json"], LONG].concat()));
     first.wait("training");
-    let status = with("", meet.path(), &["status"]);
-    let mut words = vec![status.get_program().to_str().unwrap()];
-    words.extend(status.get_args().map(|word| word.to_str().unwrap()));
-    let mut script = Command::new("timeout");
-    script
-        .args(["120", "script", "-qec", &words.join(" "), "/dev/null"])
-        .env_remove("FFP2P_SECRET");
-    let mut script = script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    let mut typed = script.stdin.take().unwrap();
-    let mut terminal = script.stdout.take().unwrap();
-    let mut shown = Vec::new();
-    let mut byte = [0];
-    while !shown.ends_with(b"is locked; its secret: ") {
-        assert_eq!(terminal.read(&mut byte).unwrap(), 1, "no prompt: {}", shown.escape_ascii());
-        shown.push(byte[0]);
-    }
-    let (say, answer) = sync_channel(1);
-    let reader = std::thread::spawn(move || {
-        let mut rest = String::new();
-        terminal.read_to_string(&mut rest).unwrap();
-        say.send(rest).unwrap();
-    });
-    // Input is dropped until echo is off, so the secret is typed repeatedly.
-    let rest = loop {
-        // Nobody may be left to read it.
-        let _ = writeln!(typed, "{SECRET}");
-        match answer.recv_timeout(Duration::from_secs(10)) {
-            Ok(rest) => break rest,
-            Err(RecvTimeoutError::Timeout) => {}
-            Err(RecvTimeoutError::Disconnected) => panic!("the terminal cannot be read"),
-        }
-    };
-    reader.join().unwrap();
-    assert!(script.wait().unwrap().success() && rest.contains("784"), "no status: {rest}");
+
+    let mut status =
+        crate::support::screen::Screen::start(temp.path(), "other", "status --no-mdns");
+    status.wait_for("Type the code");
+    status.type_line(SECRET);
+    let shown = status.end(0);
+    assert!(shown.contains("digits"), "{shown}");
 }
 
 #[test]
@@ -113,7 +82,7 @@ fn nodes_of_one_host_share_a_secret() {
         ["up", "-n2", "--json", &out, "--data=digits:200+50", "--layers=784,16", "--epochs=300"];
     let Outcome { code, out: events, err } = said(with(SECRET, &temp.path().join("meet"), &tiny));
     assert!(code == 0 && events.contains("\"joined\""), "{events}\n{err}");
-    assert!(!events.contains("this run is open"), "{events}");
+    assert!(!events.contains(SECRET), "{events}");
 }
 
 #[test]

@@ -4,7 +4,7 @@
 
 use ffp2p::{
     events::{Event, EventSink},
-    node::{Listen, Network, Node, Settings},
+    node::{Listen, Network, Node, Room, Settings},
     spec::Run,
 };
 use ffp2p_proto::Config;
@@ -13,7 +13,8 @@ use ffp2p_proto::Config;
 pub(crate) fn local(name: &str, peers: Vec<String>) -> Network {
     let listen = Listen::At(vec!["127.0.0.1:0".parse().unwrap()]);
     let name = name.to_owned();
-    Network { listen, peers, mdns: false, name, ..Network::default() }
+    let room = Room::in_memory(super::SECRET).unwrap();
+    Network { listen, peers, mdns: false, name, room, ..Network::default() }
 }
 
 /// Starts a node of `run`; `hear` gets its events.

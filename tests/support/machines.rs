@@ -7,9 +7,9 @@ use std::{
 
 use tempfile::TempDir;
 
-use super::{Node, Outcome, at_home, lan::Lan, said};
+use super::{Node, Outcome, SECRET, at_home, lan::Lan, said};
 
-/// Machines that share nothing.
+/// Machines that share nothing but a secret.
 pub(crate) struct Machines {
     pub(crate) lan: Option<Lan>,
     pub(crate) place: TempDir,
@@ -43,7 +43,7 @@ impl Machines {
             Some(lan) => lan.enter(number),
             None => Command::new("env"),
         };
-        command.arg(program).args(words).stdin(Stdio::null());
+        command.arg(program).args(words).stdin(Stdio::null()).env("FFP2P_SECRET", SECRET);
         let home = self.folder(&format!("home-{number}"));
         command.env("XDG_STATE_HOME", &home).env("XDG_CACHE_HOME", home.join("cache"));
         let meet = match &self.lan {

@@ -30,6 +30,9 @@ const BOUND: Duration = Duration::from_secs(120);
 /// Lines kept for the report of a failure.
 const KEPT: usize = 40;
 
+/// The secret that puts the machines of a test into one room.
+pub(crate) const SECRET: &str = "the room of the tests";
+
 /// Nothing is kept here.
 const NO_HOME: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/nothing");
 
@@ -40,6 +43,7 @@ pub(crate) fn ffp2p(args: &[&str]) -> Command {
         .args(args)
         .stdin(Stdio::null())
         .env("XDG_STATE_HOME", NO_HOME)
+        .env("FFP2P_SECRET", SECRET)
         .env("HF_HUB_OFFLINE", "1");
     let keeps = args.first().is_some_and(|first| ["join", "train", "up"].contains(first));
     if keeps && !args.iter().any(|arg| arg.starts_with("--store")) {
@@ -52,6 +56,7 @@ pub(crate) fn ffp2p(args: &[&str]) -> Command {
 pub(crate) fn at_home(home: &Path, args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ffp2p"));
     command.args(args).stdin(Stdio::null()).env("XDG_STATE_HOME", home).env("HF_HUB_OFFLINE", "1");
+    command.env("FFP2P_SECRET", SECRET);
     command
 }
 

@@ -64,6 +64,10 @@ impl Screen {
         self.text()
     }
 
+    pub(crate) fn type_line(&mut self, line: &str) {
+        writeln!(self.child.stdin.as_mut().unwrap(), "{line}").unwrap();
+    }
+
     pub(crate) fn press_ctrl_c(&mut self) {
         self.child.stdin.as_mut().unwrap().write_all(b"\x03").unwrap();
     }

@@ -3,9 +3,11 @@
 //! Rule: the first host to use a folder keeps it as it is, so a home that is not shared never changes.
 
 use std::{
-    fs,
+    fs, io,
     path::{Path, PathBuf},
 };
+
+use etcetera::BaseStrategy as _;
 
 use crate::{
     atomic_file::{create_private, replace_private},
@@ -22,6 +24,18 @@ const MAX_NAMES: usize = 16;
 
 /// Digits of the system's machine id that go into a name.
 const ID_DIGITS: usize = 8;
+
+/// `ffp2p` in `$XDG_STATE_HOME` (`~/.local/state` by default). Hosts that share a home share it.
+///
+/// # Errors
+/// If the user has no home.
+pub fn home_state() -> io::Result<PathBuf> {
+    let home = etcetera::choose_base_strategy().map_err(io::Error::other)?;
+    // Windows has no such folder, and copies its data folder to a server at every logout.
+    let usual = home.state_dir().unwrap_or_else(|| home.cache_dir()).join("ffp2p");
+    let earlier = home.data_dir().join("ffp2p");
+    Ok(if home.state_dir().is_none() && earlier.join("runs").exists() { earlier } else { usual })
+}
 
 /// Whether a file of this name is one of those that tell hosts apart.
 #[must_use]

@@ -1,6 +1,6 @@
 //! The handshake: Noise, then an exchange of machine certificates.
 //!
-//! The secret's key is the Noise prologue, so the handshake fails without it. Only a decryption
+//! The room's key is the Noise prologue, so the handshake fails without it. Only a decryption
 //! error proves that the keys differ.
 
 use std::collections::VecDeque;
@@ -15,16 +15,13 @@ use libp2p::identity::Keypair;
 use libp2p::{PeerId, noise};
 use parking_lot::Mutex;
 
-use super::allow_list::Allowed;
 use super::machine::{CERTIFICATE, DOMAIN, Machine, MachineId, verify_certificate};
 use super::refusal::Rejection;
-use super::secret::Secret;
 use crate::io::transport::Coalesced;
+use crate::room::Room;
 
-/// The verdicts on the peer's certificate.
+/// Each side confirms the other's certificate with this byte. Other versions expect it, and can then be named.
 const ACCEPT: u8 = 1;
-
-const REJECT: u8 = 0;
 
 /// The error kinds of a connection that the peer closed.
 const CLOSED_BY_PEER: [io::ErrorKind; 3] =
@@ -38,10 +35,8 @@ fn is_wrong_key(error: &io::Error) -> bool {
 #[derive(Clone)]
 pub(crate) struct Handshake {
     noise: noise::Config,
-    has_secret: bool,
-    own: MachineId,
+    room: Room,
     certificate: [u8; CERTIFICATE],
-    allowed: Option<Arc<Allowed>>,
     certified: Certified,
 }
 
@@ -59,38 +54,30 @@ impl Handshake {
     pub(crate) fn new(
         key: &Keypair,
         machine: &Machine,
-        secret: Option<&Secret>,
-        allowed: Option<Allowed>,
+        room: Room,
         certified: Certified,
     ) -> Result<Self, noise::Error> {
-        let noise = noise::Config::new(key)?;
         Ok(Self {
-            noise: noise.with_prologue(secret.map(Secret::prologue).unwrap_or_default()),
-            has_secret: secret.is_some(),
-            own: machine.id(),
+            noise: noise::Config::new(key)?,
+            room,
             certificate: machine.certify(&key.public().to_peer_id()),
-            allowed: allowed.map(Arc::new),
             certified,
         })
     }
 
-    /// Interprets a Noise failure. If secrets differ, the dialer gets a decryption error. The
-    /// listener only sees the connection close, as it would with a busy peer.
-    fn classify(&self, error: noise::Error, listens: bool) -> HandshakeError {
-        let kind = if let noise::Error::Io(error) = &error { Some(error.kind()) } else { None };
-        let has_left = kind.is_some_and(|kind| CLOSED_BY_PEER.contains(&kind));
-        let has_other_key =
-            !listens && matches!(&error, noise::Error::Io(cause) if is_wrong_key(cause));
-        match (has_other_key, self.has_secret) {
-            (true, true) => Rejection::OtherSecret.into(),
-            (true, false) => Rejection::Locked.into(),
-            (false, true) if listens && has_left => Rejection::HungUp.into(),
-            (false, _) => error.into(),
-        }
+    /// Noise under the room's present key, and the revision of that key.
+    fn noise(&self) -> io::Result<(noise::Config, u64)> {
+        let (key, revision) = self.room.key().ok_or(io::ErrorKind::ConnectionAborted)?;
+        Ok((self.noise.clone().with_prologue(key.0.to_vec()), revision))
     }
 
-    /// Exchanges certificates, then verdicts.
-    async fn introduce<S>(&self, peer: PeerId, mut stream: S) -> Result<(PeerId, S), HandshakeError>
+    /// Exchanges certificates, and confirms them.
+    async fn introduce<S>(
+        &self,
+        peer: PeerId,
+        revision: u64,
+        mut stream: S,
+    ) -> Result<(PeerId, S), HandshakeError>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
@@ -108,20 +95,28 @@ impl Handshake {
         let machine = verify_certificate(&theirs, &peer)
             .ok_or(io::Error::from(io::ErrorKind::InvalidData))?;
 
-        let is_allowed = self.allowed.as_ref().is_none_or(|allowed| allowed.has(&machine));
-        stream.write_all(&[if is_allowed { ACCEPT } else { REJECT }]).await?;
+        stream.write_all(&[ACCEPT]).await?;
         stream.flush().await?;
 
-        let mut answer = [REJECT];
+        let mut answer = [0];
         stream.read_exact(&mut answer).await?;
-        match (is_allowed, answer) {
-            (false, _) => Err(Rejection::NotAllowed(machine).into()),
-            (true, [ACCEPT]) => {
-                self.certified.note(peer, machine);
-                Ok((peer, stream))
-            }
-            (true, _) => Err(Rejection::NotAllowedThere(self.own).into()),
+        if answer != [ACCEPT] {
+            return Err(Rejection::OtherVersion.into());
         }
+        self.certified.note(peer, Proof { machine, revision });
+        Ok((peer, stream))
+    }
+}
+
+/// Interprets a Noise failure. If the keys differ, the dialer gets a decryption error. The listener only sees the
+/// connection close, as it would with a busy peer.
+fn classify(error: noise::Error, listens: bool) -> HandshakeError {
+    match &error {
+        noise::Error::Io(cause) if !listens && is_wrong_key(cause) => Rejection::OtherRoom.into(),
+        noise::Error::Io(cause) if listens && CLOSED_BY_PEER.contains(&cause.kind()) => {
+            Rejection::HungUp.into()
+        }
+        _ => error.into(),
     }
 }
 
@@ -144,9 +139,10 @@ where
 
     fn upgrade_inbound(self, socket: S, info: Self::Info) -> Self::Future {
         async move {
-            let encrypted = self.noise.clone().upgrade_inbound(socket, info).await;
-            let (peer, stream) = encrypted.map_err(|error| self.classify(error, true))?;
-            self.introduce(peer, Coalesced::new(stream)).await
+            let (noise, revision) = self.noise()?;
+            let encrypted = noise.upgrade_inbound(socket, info).await;
+            let (peer, stream) = encrypted.map_err(|error| classify(error, true))?;
+            self.introduce(peer, revision, Coalesced::new(stream)).await
         }
         .boxed()
     }
@@ -162,9 +158,10 @@ where
 
     fn upgrade_outbound(self, socket: S, info: Self::Info) -> Self::Future {
         async move {
-            let encrypted = self.noise.clone().upgrade_outbound(socket, info).await;
-            let (peer, stream) = encrypted.map_err(|error| self.classify(error, false))?;
-            self.introduce(peer, Coalesced::new(stream)).await
+            let (noise, revision) = self.noise()?;
+            let encrypted = noise.upgrade_outbound(socket, info).await;
+            let (peer, stream) = encrypted.map_err(|error| classify(error, false))?;
+            self.introduce(peer, revision, Coalesced::new(stream)).await
         }
         .boxed()
     }
@@ -173,19 +170,31 @@ where
 /// More peers than can be between their handshake and their connection event. A forgotten peer is disconnected.
 const MAX_PEERS: usize = 256;
 
-/// The machine that each peer has proved, passed from the handshake to the event loop.
+/// What a peer has proved in its handshake.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Proof {
+    pub(crate) machine: MachineId,
+    /// The revision of the room's key that it has.
+    pub(crate) revision: u64,
+}
+
+/// The proof of each peer, passed from the handshake to the event loop.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Certified(Arc<Mutex<VecDeque<(PeerId, MachineId)>>>);
+pub(crate) struct Certified(Arc<Mutex<VecDeque<(PeerId, Proof)>>>);
 
 impl Certified {
-    pub(super) fn note(&self, peer: PeerId, machine: MachineId) {
+    pub(super) fn note(&self, peer: PeerId, proof: Proof) {
         let mut latest = self.0.lock();
-        latest.push_front((peer, machine));
+        latest.push_front((peer, proof));
         latest.truncate(MAX_PEERS);
     }
 
+    pub(crate) fn proof_of(&self, peer: &PeerId) -> Option<Proof> {
+        self.0.lock().iter().find(|(other, _)| other == peer).map(|(_, proof)| *proof)
+    }
+
     pub(crate) fn machine_of(&self, peer: &PeerId) -> Option<MachineId> {
-        self.0.lock().iter().find(|(other, _)| other == peer).map(|(_, machine)| *machine)
+        self.proof_of(peer).map(|proof| proof.machine)
     }
 }
 
@@ -194,19 +203,17 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_busy_node_that_hangs_up_is_neither_locked_nor_another_version() {
+    async fn a_busy_node_that_hangs_up_is_neither_of_another_room_nor_of_another_version() {
         let key = Keypair::generate_ed25519();
         let handshake =
-            Handshake::new(&key, &Machine::new(), None, None, Certified::default()).unwrap();
+            Handshake::new(&key, &Machine::new(), Room::default(), Certified::default()).unwrap();
         for kind in CLOSED_BY_PEER.into_iter().chain([io::ErrorKind::InvalidData]) {
-            for listens in [false, true] {
-                let error = handshake.classify(io::Error::from(kind).into(), listens);
-                assert!(matches!(error, HandshakeError::Noise(_)), "{error:?}");
-            }
+            let error = classify(io::Error::from(kind).into(), false);
+            assert!(matches!(error, HandshakeError::Noise(_)), "{error:?}");
         }
         let silent = futures::io::Cursor::new(Vec::new());
         assert!(matches!(
-            handshake.introduce(PeerId::random(), silent).await,
+            handshake.introduce(PeerId::random(), 0, silent).await,
             Err(HandshakeError::Io(_))
         ));
     }
@@ -216,7 +223,7 @@ mod tests {
         let certified = Certified::default();
         let machine = MachineId([1; 32]);
         let peers = [(); MAX_PEERS + 1].map(|()| PeerId::random());
-        peers.iter().for_each(|peer| certified.note(*peer, machine));
+        peers.iter().for_each(|peer| certified.note(*peer, Proof { machine, revision: 0 }));
         assert_eq!([0, 1].map(|at| certified.machine_of(&peers[at])), [None, Some(machine)]);
     }
 }

@@ -3,7 +3,6 @@
 use std::error::Error;
 use std::{fmt, io};
 
-use super::machine::MachineId;
 use crate::wire::greeting::PROTOCOL_VERSION;
 
 /// Reasons to refuse a peer.
@@ -12,8 +11,13 @@ use crate::wire::greeting::PROTOCOL_VERSION;
 pub enum Refusal {
     /// It belongs to the swarm of this name.
     OtherSwarm(String),
-    /// It runs this version of ffp2p, with an incompatible protocol.
-    OtherVersion(String),
+    /// It runs another version of ffp2p, with an incompatible protocol.
+    OtherVersion {
+        /// That version.
+        version: String,
+        /// The peer's name, if its greeting can be read.
+        name: Option<String>,
+    },
     /// It does not run this program.
     OtherProgram,
     /// Either side rejected the handshake.
@@ -26,13 +30,10 @@ impl Refusal {
     pub fn code(&self) -> &'static str {
         match self {
             Self::OtherSwarm(_) => "other-swarm",
-            Self::OtherVersion(_) | Self::Handshake(Rejection::OtherVersion) => "other-version",
+            Self::OtherVersion { .. } | Self::Handshake(Rejection::OtherVersion) => "other-version",
             Self::Handshake(Rejection::HungUp) => "hung-up",
             Self::OtherProgram => "other-program",
-            Self::Handshake(Rejection::Locked | Rejection::OtherSecret) => "other-secret",
-            Self::Handshake(Rejection::NotAllowed(_) | Rejection::NotAllowedThere(_)) => {
-                "not-allowed"
-            }
+            Self::Handshake(Rejection::OtherRoom) => "other-secret",
         }
     }
 }
@@ -43,7 +44,7 @@ impl fmt::Display for Refusal {
             Self::OtherSwarm(name) => {
                 write!(f, "it is in the swarm \"{name}\"; give both the same swarm name to connect")
             }
-            Self::OtherVersion(version) => {
+            Self::OtherVersion { version, .. } => {
                 write!(f, "it is ffp2p {version} and does not speak {PROTOCOL_VERSION}, as this ")?;
                 let own = env!("CARGO_PKG_VERSION");
                 write!(f, "ffp2p {own} does; run the same build of the program on both")
@@ -60,23 +61,18 @@ impl fmt::Display for Refusal {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 #[non_exhaustive]
 pub enum Rejection {
-    /// The peer has a secret, and this node has none.
-    #[error("it is locked; to meet it, give its secret with --secret")]
-    Locked,
-    /// The peer does not have this node's secret.
-    #[error("it does not have the same secret as this node")]
-    OtherSecret,
-    /// The peer's machine is not on our allow list.
-    #[error("its machine is not in the list of --allow here; to let it in, add {0}")]
-    NotAllowed(MachineId),
-    /// This machine is not on the peer's allow list.
-    #[error("it does not allow this machine; to be let in, have {0} added to its list")]
-    NotAllowedThere(MachineId),
+    /// The peer does not have this room's code.
+    #[error(
+        "it is in another room; `ffp2p room` shows a room's code, and `ffp2p room join` enters one"
+    )]
+    OtherRoom,
     /// The peer uses another handshake version.
     #[error("it is another version of ffp2p; run the same build of the program on both")]
     OtherVersion,
-    /// The peer dialed this locked node and aborted, for an unknown reason.
-    #[error("it left during the handshake; its own output says why")]
+    /// The peer dialed this node and aborted, for an unknown reason.
+    #[error(
+        "it left during the handshake, as a machine of another room does; its own output says why"
+    )]
     HungUp,
 }
 

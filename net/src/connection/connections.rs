@@ -19,6 +19,7 @@ use crate::connection::peers::{Peer, Peers};
 use crate::connection::unreachable::Via;
 use crate::event::Event;
 use crate::io::Io;
+use crate::wire::about::Resources;
 use crate::wire::frames::direct::Frame;
 use crate::wire::greeting::{Greeting, PROTOCOL_VERSION, version_in};
 use crate::wire::messages::Presence;
@@ -50,6 +51,14 @@ impl Connections {
 
     pub(crate) fn set_presence(&mut self, id: &PeerId, presence: Presence) {
         self.peers.set_presence(id, presence);
+    }
+
+    pub(crate) fn set_resources(&mut self, id: &PeerId, resources: Resources) {
+        self.peers.set_resources(id, resources);
+    }
+
+    pub(crate) fn confirm_new_code(&mut self, id: &PeerId) {
+        self.peers.confirm_new_code(id);
     }
 
     pub(crate) fn ping(&mut self, io: &Io, id: &PeerId, now: Instant) {
@@ -200,8 +209,9 @@ fn validate(info: &identify::Info, own: &Greeting) -> Result<Greeting, Refusal> 
             Err(Refusal::OtherSwarm(greeting.swarm))
         };
     }
-    let version = version_in(&info.agent_version).map(str::to_owned);
-    Err(version.map_or(Refusal::OtherProgram, Refusal::OtherVersion))
+    let Some(version) = version_in(&info.agent_version) else { return Err(Refusal::OtherProgram) };
+    let name = Greeting::parse(&info.agent_version).map(|greeting| greeting.name);
+    Err(Refusal::OtherVersion { version: version.to_owned(), name })
 }
 
 #[cfg(test)]
@@ -232,7 +242,10 @@ mod tests {
         assert_eq!(validate(PROTOCOL_VERSION, &theirs.to_string()), Ok(theirs.clone()));
         let other = Greeting::new("attic", "home").to_string();
         assert_eq!(validate(PROTOCOL_VERSION, &other), Err(Refusal::OtherSwarm("home".to_owned())));
-        let version = Refusal::OtherVersion(theirs.version.clone());
+        let version = Refusal::OtherVersion {
+            version: theirs.version.clone(),
+            name: Some(theirs.name.clone()),
+        };
         assert_eq!(validate("/ffp2p/1", &theirs.to_string()), Err(version));
         assert_eq!(validate("ipfs/0.1.0", "kubo/0.20"), Err(Refusal::OtherProgram));
     }

@@ -215,9 +215,15 @@ impl Dialer {
         self.discovered.ips_of(peer)
     }
 
-    /// Blocks a peer after a rejected handshake: the outcome cannot change while both nodes run.
-    pub(crate) fn give_up(&mut self, peer: PeerId) {
-        self.discovered.block(peer);
+    /// Dials a peer only rarely after a rejected handshake. It may yet be given the code.
+    pub(crate) fn set_aside(&mut self, peer: PeerId, now: Instant) {
+        self.discovered.set_aside(&peer, now);
+    }
+
+    /// Ends all pauses, because the room's code has changed.
+    pub(crate) fn retry_now(&mut self, now: Instant) {
+        self.discovered.retry_now(now);
+        self.statics.retry_now(now);
     }
 }
 

@@ -29,6 +29,9 @@ const MAX_ATTEMPTS: u32 = 100;
 /// The extra pause between further attempts at a peer that mDNS still announces.
 const SLOW_RETRY: Duration = Duration::from_secs(8);
 
+/// The pause between attempts at a peer of another room. If it gets the code, it dials us, unless a firewall is between.
+const OTHER_ROOM_RETRY: Duration = Duration::from_secs(15);
+
 /// Addresses of one peer. A laptop has about four on each network, and two for each bridge.
 const MAX_KNOWN_ADDRESSES: usize = 3 * MAX_ADDRESSES;
 
@@ -60,6 +63,8 @@ struct Candidate {
     addresses: Vec<Address>,
     /// Whether the peer has sent its presence.
     has_answered: bool,
+    /// Whether the latest handshake was rejected.
+    is_set_aside: bool,
     due: Instant,
     attempts: u32,
 }
@@ -194,7 +199,14 @@ impl DiscoveredPeers {
         }
 
         let due = now + self.tie_break(&peer);
-        let new = Candidate { via, addresses: vec![], has_answered: false, due, attempts: 0 };
+        let new = Candidate {
+            via,
+            addresses: vec![],
+            has_answered: false,
+            is_set_aside: false,
+            due,
+            attempts: 0,
+        };
         let entry = self.discovered.entry(peer).or_insert(new);
         if entry.via == Via::Peer {
             entry.via = via;
@@ -252,7 +264,9 @@ impl DiscoveredPeers {
 
             entry.attempts = entry.attempts.saturating_add(1);
             entry.due = now + backoff(FIRST_BACKOFF, entry.attempts, self.own, peer);
-            if entry.attempts >= MAX_ATTEMPTS {
+            if entry.is_set_aside {
+                entry.due += OTHER_ROOM_RETRY;
+            } else if entry.attempts >= MAX_ATTEMPTS {
                 entry.due += SLOW_RETRY;
             }
             due.push((*peer, elsewhere));
@@ -271,6 +285,20 @@ impl DiscoveredPeers {
                 known.error = None;
             }
             entry.attempts = 0;
+            entry.is_set_aside = false;
+        }
+    }
+
+    pub(crate) fn set_aside(&mut self, peer: &PeerId, now: Instant) {
+        if let Some(entry) = self.discovered.get_mut(peer) {
+            entry.is_set_aside = true;
+            entry.due = now + OTHER_ROOM_RETRY;
+        }
+    }
+
+    pub(crate) fn retry_now(&mut self, now: Instant) {
+        for entry in self.discovered.values_mut().filter(|entry| entry.is_set_aside) {
+            entry.due = now;
         }
     }
 
@@ -346,6 +374,9 @@ impl DiscoveredPeers {
 
     /// `None` if the peer is not awaited, and no attempt has failed since it was last connected.
     fn outcome(&self, entry: &Candidate) -> Option<UnreachablePeer> {
+        if entry.is_set_aside {
+            return None;
+        }
         let (via, tried) = match entry.awaited_at(&self.own_addresses) {
             Some(at) => (Via::Mdns, vec![(shown(at), DialFailure::Pending.to_string())]),
             None => {

@@ -20,6 +20,7 @@ use crate::access::machine::MachineId;
 use crate::address;
 use crate::address::is_loopback;
 use crate::discovery::report::Met;
+use crate::wire::about::Resources;
 use crate::wire::greeting::Greeting;
 use crate::wire::limits::MAX_ADDRESSES;
 use crate::wire::messages::{ListedNode, Presence};
@@ -45,6 +46,16 @@ pub struct PeerInfo {
     pub key: NodeId,
     /// The name of its nodes.
     pub name: String,
+    /// The version of its program.
+    pub version: String,
+    /// The remote address of its connection.
+    pub ip: Option<IpAddr>,
+    /// Whether it only looks or fetches, and leaves soon.
+    pub visits: bool,
+    /// Its machine's resources. Only visitors are told.
+    pub resources: Option<Resources>,
+    /// Whether it has confirmed a new code of the room.
+    pub has_new_code: bool,
     /// The machine that it has proved.
     pub machine: MachineId,
     /// The runs in which it has a node that is no visitor.
@@ -69,6 +80,8 @@ pub(crate) struct Peer {
     open: Open,
     greeting: Option<Greeting>,
     presence: Option<Presence>,
+    resources: Option<Resources>,
+    has_new_code: bool,
     /// Its subscriptions, whose number gossipsub bounds.
     topics: BTreeSet<TopicHash>,
     round_trip: Option<Duration>,
@@ -92,6 +105,8 @@ impl Peer {
             open: Open::default(),
             greeting: None,
             presence: None,
+            resources: None,
+            has_new_code: false,
             topics: BTreeSet::new(),
             round_trip: None,
             addresses: Vec::new(),
@@ -140,6 +155,11 @@ impl Peer {
         Some(PeerInfo {
             key: self.key,
             name: self.greeting()?.name.clone(),
+            version: self.greeting()?.version.clone(),
+            ip: self.ip,
+            visits: self.is_visitor(),
+            resources: self.resources,
+            has_new_code: self.has_new_code,
             machine: self.machine,
             runs: self.runs().filter(|run| self.stays_in(*run)).collect(),
             is_idle: has_nodes && !self.is_visitor() && self.runs().next().is_none(),
@@ -254,6 +274,18 @@ impl Peers {
             && peer.presence.as_ref().is_none_or(|last| last.number < presence.number)
         {
             peer.presence = Some(presence);
+        }
+    }
+
+    pub(crate) fn set_resources(&mut self, peer: &PeerId, resources: Resources) {
+        if let Some(peer) = self.all.get_mut(peer) {
+            peer.resources = Some(resources);
+        }
+    }
+
+    pub(crate) fn confirm_new_code(&mut self, peer: &PeerId) {
+        if let Some(peer) = self.all.get_mut(peer) {
+            peer.has_new_code = true;
         }
     }
 

@@ -164,6 +164,12 @@ impl StaticAddresses {
         (is_new && !entry.remembered).then(|| entry.text.clone())
     }
 
+    pub(crate) fn retry_now(&mut self, now: Instant) {
+        for entry in self.all.iter_mut().filter(|entry| entry.state == DialState::Idle) {
+            entry.due = now;
+        }
+    }
+
     pub(crate) fn mark_self(&mut self, index: usize) {
         if let Some(entry) = self.all.get_mut(index) {
             entry.state = DialState::Abandoned;

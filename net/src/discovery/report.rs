@@ -77,11 +77,10 @@ pub struct Report {
 }
 
 impl Report {
-    /// Addresses of nodes whose secret differs from ours.
+    /// Addresses of nodes in other rooms.
     pub fn locked(&self) -> Vec<String> {
-        let locked = self.refused.iter().filter(|(_, why)| {
-            matches!(why, Refusal::Handshake(Rejection::Locked | Rejection::OtherSecret))
-        });
+        let locked =
+            self.refused.iter().filter(|(_, why)| *why == Refusal::Handshake(Rejection::OtherRoom));
         // Prefer dialed addresses, which have a port; inbound ones are probably the same nodes.
         let (dialed, others): (Vec<_>, Vec<_>) =
             locked.map(|(at, _)| at.clone()).partition(|at| at.parse::<SocketAddr>().is_ok());
@@ -160,13 +159,10 @@ impl Report {
             f.write_str(match why {
                 Refusal::Handshake(Rejection::HungUp) => "run `ffp2p doctor` on that machine",
                 Refusal::OtherSwarm(_) => "give every node the same swarm name",
-                Refusal::Handshake(Rejection::Locked | Rejection::OtherSecret) => {
-                    "give every node the same secret"
+                Refusal::Handshake(Rejection::OtherRoom) => {
+                    "to train with those machines, type `ffp2p room join` and enter their code"
                 }
-                Refusal::Handshake(Rejection::NotAllowed(_) | Rejection::NotAllowedThere(_)) => {
-                    "add each machine to the other's list of --allow"
-                }
-                Refusal::OtherVersion(_)
+                Refusal::OtherVersion { .. }
                 | Refusal::OtherProgram
                 | Refusal::Handshake(Rejection::OtherVersion) => {
                     "run the same build on every machine"
@@ -255,7 +251,7 @@ pub(crate) mod tests {
         assert!(Report { met: vec![met(Some(Hash([1; 32])))], ..one.clone() }.expects_answers());
         // Another surveying node, then a locked node.
         assert!(!Report { met: vec![met(None)], ..one.clone() }.expects_answers());
-        let locked = vec![("10.0.0.8:4477".to_owned(), Refusal::Handshake(Rejection::Locked))];
+        let locked = vec![("10.0.0.8:4477".to_owned(), Refusal::Handshake(Rejection::OtherRoom))];
         assert!(!Report { refused: locked, ..one }.expects_answers());
     }
 
@@ -306,9 +302,9 @@ pub(crate) mod tests {
         let why = Refusal::OtherSwarm("home".to_owned());
         let refused = Report { refused: vec![("10.0.0.9".to_owned(), why)], ..report() };
         assert!(refused.to_string().contains("same swarm name"));
-        let why = Refusal::Handshake(Rejection::Locked);
+        let why = Refusal::Handshake(Rejection::OtherRoom);
         let locked = Report { refused: vec![("10.0.0.9:4477".to_owned(), why)], ..report() };
-        assert!(locked.to_string().contains("next:        give every node the same secret"));
+        assert!(locked.to_string().contains("next:        to train with those machines"));
         assert_eq!((locked.locked(), refused.locked()), (vec!["10.0.0.9:4477".to_owned()], vec![]));
         let mdns = MdnsReport::Failed("operation not permitted at 10.0.0.7".to_owned());
         let text = Report { mdns, ..report() }.to_string();

@@ -8,7 +8,9 @@ use libp2p::PeerId;
 
 use crate::access::refusal::Refusal;
 use crate::access::refusal::Rejection;
+use crate::address;
 use crate::connection::dialer::Dialer;
+use crate::connection::peers::Peer;
 use crate::discovery::report::{MdnsReport, Report};
 use crate::wire::greeting::Greeting;
 
@@ -78,6 +80,19 @@ impl SearchLog {
             }
         }
         is_new
+    }
+
+    /// Forgets that this peer was rejected before it had the code.
+    pub(crate) fn admitted(&mut self, peer: &Peer) {
+        let listens = Vec::from_iter(peer.addresses().iter().filter_map(address::socket));
+        self.refused.retain(|ip, (at, why)| {
+            // Another node of that host may still be in another room.
+            let is_peer = match at.parse::<SocketAddr>() {
+                Ok(at) => peer.is_at(ip) && listens.iter().any(|own| own.port() == at.port()),
+                Err(_) => peer.is_at(ip),
+            };
+            !(is_peer && matches!(why, Refusal::Handshake(_)))
+        });
     }
 
     /// Records another machine with our identity. Returns whether it is new.

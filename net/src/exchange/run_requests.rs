@@ -7,7 +7,6 @@ use ffp2p_proto::Hash;
 use ffp2p_proto::requests::{MAX_REQUESTS, Request, Requests};
 use parking_lot::Mutex;
 
-use crate::access::allow_list::Allowed;
 use crate::access::machine::{Machine, MachineId, SIGNATURE};
 
 const MAX_RUNS: usize = 128;
@@ -94,12 +93,12 @@ impl RunRequests {
     }
 
     /// Asks for a run, or asks again after a withdrawal. Every node that helps will enforce `allowed`.
-    pub fn ask(&self, run: Hash, machine: &Machine, stamp: u64, allowed: Option<&Allowed>) {
+    pub fn ask(&self, run: Hash, machine: &Machine, stamp: u64) {
         let last = self.of(run).get(&machine.id().0).map_or(0, |last| last.stamp);
         let request = Request {
             stamp: stamp.max(last.saturating_add(1)),
             is_withdrawn: false,
-            allowed: allowed.map(Allowed::keys),
+            allowed: None,
             signature: Vec::new(),
         };
         self.sign(run, machine, request);

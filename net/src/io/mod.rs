@@ -14,6 +14,7 @@ use libp2p::{Multiaddr, PeerId, Swarm};
 use tokio::task::JoinSet;
 
 use crate::event::Event;
+use crate::room::handover::RoomWork;
 use crate::wire::frames::direct::{Frame, Note};
 use crate::wire::frames::{Answer, Envelope, Request};
 use crate::wire::node_id::Slot;
@@ -34,6 +35,9 @@ pub(crate) enum WorkResult {
     Resolved(usize, Result<Vec<Multiaddr>, String>),
     /// The result of saving the address book.
     Saved(std::io::Result<()>),
+    /// A frame that was expensive to build.
+    Tell(PeerId, Frame),
+    Room(RoomWork),
 }
 
 pub(crate) struct Io {
@@ -104,7 +108,8 @@ impl Io {
         let key = libp2p::identity::Keypair::generate_ed25519();
         let greeting = crate::wire::greeting::Greeting::new("node", "lab");
         let handshake =
-            Handshake::new(&key, &Machine::new(), None, None, Certified::default()).unwrap();
+            Handshake::new(&key, &Machine::new(), crate::Room::default(), Certified::default())
+                .unwrap();
         let limit = limit::Limit::default();
         let swarm = behaviour::swarm(key, &greeting, handshake, &limit).unwrap();
         let (sender, events) = tokio::sync::mpsc::channel(outbox::EVENT_QUEUE);

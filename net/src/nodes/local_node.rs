@@ -189,6 +189,7 @@ impl LocalNode {
                 | Command::SetOffer(_)
                 | Command::SetSeats(_)
                 | Command::Disconnect(_)
+                | Command::Dismiss(_)
                 | Command::Report(_) => others.push(command),
             }
         }

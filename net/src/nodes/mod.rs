@@ -177,6 +177,10 @@ impl Nodes {
         has_run_ended
     }
 
+    pub(crate) fn forget_problems(&mut self) {
+        self.problems.clear();
+    }
+
     /// Passes an event of the endpoint on to all nodes.
     pub(crate) fn emit(&mut self, event: Event) {
         for node in self.iter_mut() {

@@ -3,7 +3,7 @@
 //! A probe needs no protocol of its own: it proposes long, unknown protocol names in libp2p's
 //! multistream-select negotiation and times the refusals. It does not authenticate the peer.
 //!
-//! A probe needs no secret and no run. It tests one direction; `doctor` on the other machine tests the other.
+//! A probe needs no code and no run. It tests one direction; `doctor` on the other machine tests the other.
 
 use std::io;
 use std::net::SocketAddr;

@@ -48,6 +48,17 @@ pub struct Progress {
     pub millisteps: u64,
 }
 
+/// What a machine has to offer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Resources {
+    /// The cores that its program may use.
+    pub cores: Option<u32>,
+    /// The free bytes on the disk that holds its runs.
+    pub free_disk: Option<u64>,
+    /// Whether its user has paused it.
+    pub is_paused: bool,
+}
+
 /// What a node spends its time on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

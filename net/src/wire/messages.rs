@@ -9,13 +9,15 @@ use libp2p::Multiaddr;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::about::About;
+use super::about::{About, Resources};
 use super::heartbeats::{Audience, Numbered};
 use super::limits::{
     MAX_ABOUT, MAX_ADDRESS_BYTES, MAX_ADDRESSES, MAX_BROADCAST, MAX_MESSAGE, MAX_NODES,
     MAX_PEERS_LISTED, MAX_PRESENCE, MAX_PRESENCE_RUNS,
 };
 use super::node_id::Slot;
+use crate::room::code::MAX_CODE;
+use crate::room::record::{MAX_FORMER, MAX_REMOVED, Renewal};
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum WireError {
@@ -125,6 +127,26 @@ pub(crate) fn decode_presence(bytes: &[u8]) -> Result<Presence, WireError> {
     let is_bounded =
         presence.nodes.len() <= MAX_NODES && presence.records.len() <= MAX_PRESENCE_RUNS;
     if is_bounded { Ok(presence) } else { Err(WireError::Unbounded) }
+}
+
+pub(crate) fn encode_renewal(renewal: &Renewal) -> Result<Vec<u8>, WireError> {
+    to_bytes(renewal, MAX_MESSAGE)
+}
+
+pub(crate) fn decode_renewal(bytes: &[u8]) -> Result<Renewal, WireError> {
+    let renewal: Renewal = from_bytes(bytes)?;
+    let is_bounded = renewal.code.len() <= MAX_CODE
+        && renewal.former.len() <= MAX_FORMER
+        && renewal.removed.len() <= MAX_REMOVED;
+    if is_bounded { Ok(renewal) } else { Err(WireError::Unbounded) }
+}
+
+pub(crate) fn encode_resources(resources: Resources) -> Result<Vec<u8>, WireError> {
+    to_bytes(&resources, MAX_MESSAGE)
+}
+
+pub(crate) fn decode_resources(bytes: &[u8]) -> Result<Resources, WireError> {
+    from_bytes(bytes)
 }
 
 pub(crate) fn encode_about(about: &About) -> Result<Vec<u8>, WireError> {

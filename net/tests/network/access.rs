@@ -2,20 +2,21 @@
 
 use std::time::Duration;
 
-use ffp2p_net::{Allowed, Config, Event, Machine, MachineId, Rejection, Secret, Survey, survey};
+use ffp2p_net::{Config, Event, Exit, Rejection, Room, Survey, survey};
 use futures::StreamExt as _;
 use libp2p::swarm::{SwarmEvent, dummy};
 use libp2p::{Multiaddr, Swarm, SwarmBuilder, noise, yamux};
 
-use crate::support::{Node, TIMEOUT, score, unlisted};
+use crate::support::{Node, TIMEOUT, config, run, score, unlisted};
 
-fn secret(text: &str) -> Option<Secret> {
-    Some(Secret::derive(text).unwrap())
+fn room(code: &str) -> Room {
+    Room::in_memory(code).unwrap()
 }
 
-fn list(machines: &[MachineId]) -> Option<Allowed> {
-    let lines: Vec<_> = machines.iter().map(ToString::to_string).collect();
-    Some(Allowed::parse(&lines.join("\n")).unwrap())
+async fn until_kept_out(node: &mut Node) {
+    let is_kept_out = |event| matches!(event, Event::KeptOut { why: Rejection::OtherRoom, .. });
+    let waiting = async { while !is_kept_out(node.events.recv().await.unwrap()) {} };
+    tokio::time::timeout(TIMEOUT, waiting).await.unwrap();
 }
 
 /// Asserts that a dial from `other` to `node` is rejected, is reported, and leaks nothing about the run.
@@ -45,7 +46,7 @@ async fn assert_rejected(
 
 #[tokio::test]
 async fn nodes_with_one_secret_meet() {
-    let with = || Config { secret: secret("correct horse"), ..unlisted() };
+    let with = || Config { room: room("correct horse"), ..unlisted() };
     let mut a = Node::start(with()).await;
     let mut b = Node::start(Config { peers: vec![a.address().await], ..with() }).await;
     b.connected(a.id()).await;
@@ -56,41 +57,63 @@ async fn nodes_with_one_secret_meet() {
 
 #[tokio::test]
 async fn without_the_secret_nobody_gets_past_the_handshake() {
-    let with = |text| Config { secret: secret(text), ..unlisted() };
-    let locked = Rejection::Locked;
-    let other = Rejection::OtherSecret;
-    assert_rejected(with("correct horse"), unlisted(), Rejection::HungUp, locked).await;
-    assert_rejected(unlisted(), with("correct horse"), None, other).await;
+    let with = |text| Config { room: room(text), ..unlisted() };
+    let other = Rejection::OtherRoom;
     assert_rejected(with("correct horse"), with("wrong horse"), Rejection::HungUp, other).await;
 }
 
 #[tokio::test]
-async fn only_listed_machines_are_admitted() {
-    let [attic, kitchen] = [Machine::new(), Machine::new()];
-    let ours = attic.id();
-    let theirs = kitchen.id();
-    let listens = || Config { machine: attic.clone(), allowed: list(&[ours]), ..unlisted() };
-    let dials = || Config { machine: kitchen.clone(), ..unlisted() };
-    let refuses = Rejection::NotAllowed(theirs);
-    let refused = Rejection::NotAllowedThere(theirs);
-    assert_rejected(listens(), dials(), refuses, refused).await;
-    assert_rejected(dials(), listens(), refused, refuses).await;
-    let open = Config { allowed: list(&[ours, theirs]), ..listens() };
-    let mut node = Node::start(open).await;
-    let mut other = Node::start(Config { peers: vec![node.address().await], ..dials() }).await;
-    other.connected(node.id()).await;
-    node.connected(other.id()).await;
+async fn a_node_meets_those_who_kept_it_out_once_it_has_their_code() {
+    let folder = tempfile::tempdir().unwrap();
+    let own = room("wrong horse");
+    let with = |room| Config { room, ..config(folder.path(), Some(run(b"r"))) };
+    let first = Node::start(with(room("correct horse"))).await;
+    let mut second = Node::start(with(own.clone())).await;
+    until_kept_out(&mut second).await;
+
+    own.enter("correct horse").unwrap();
+    second.connected(first.id()).await;
+    assert_eq!(second.handle.report().await.unwrap().locked(), [""; 0]);
+}
+
+/// The removed node is not asked to leave, as if it ignored that.
+#[tokio::test]
+async fn a_new_code_reaches_all_but_the_removed_machine() {
+    let folder = tempfile::tempdir().unwrap();
+    let configs = [(); 3].map(|()| config(folder.path(), Some(run(b"r"))));
+    let mut remover = Node::start(configs[0].clone()).await;
+    let mut member = Node::start(configs[1].clone()).await;
+    let mut removed = Node::start(configs[2].clone()).await;
+    for other in [member.id(), removed.id()] {
+        remover.connected(other).await;
+    }
+    member.connected(removed.id()).await;
+    let old = configs[0].room.code().unwrap();
+
+    configs[0].room.renew(&[configs[2].machine.id()], &[]).unwrap();
+    for node in [&mut remover, &mut member] {
+        node.wait_for(Event::Disconnected(removed.id())).await;
+    }
+    until_kept_out(&mut removed).await;
+    let codes = configs.each_ref().map(|config| config.room.code().unwrap());
+    assert!(codes[0] != old && codes[1] == codes[0] && codes[2] == old);
+    member.handle.send(remover.id(), score(1));
+    remover.wait_for(Event::Received { from: member.id(), message: score(1) }).await;
+
+    remover.handle.dismiss(configs[1].machine.id());
+    remover.wait_for(Event::Disconnected(member.id())).await;
+    assert_eq!(configs[1].room.exit(), Some(Exit::Removed));
 }
 
 #[tokio::test]
 async fn a_locked_run_is_found_as_locked() {
-    let mut node = Node::start(Config { secret: secret("correct horse"), ..unlisted() }).await;
+    let mut node = Node::start(Config { room: room("correct horse"), ..unlisted() }).await;
     let there = node.address().await;
     let around = || Config { peers: vec![there.clone()], run: None, ..unlisted() };
     let look = |config| survey(config, TIMEOUT, Duration::from_millis(1));
     let found = look(around()).await.unwrap();
     assert_eq!(found, Survey { runs: vec![], locked: vec![there.clone()] });
-    let found = look(Config { secret: secret("correct horse"), ..around() }).await.unwrap();
+    let found = look(Config { room: room("correct horse"), ..around() }).await.unwrap();
     assert_eq!((found.runs.len(), found.locked.len()), (1, 0));
 }
 
@@ -113,7 +136,7 @@ fn multiaddr(there: &str) -> Multiaddr {
 /// Repeated failures are reported once, and do not lock out legitimate peers.
 #[tokio::test]
 async fn a_thousand_failed_handshakes_change_nothing() {
-    let with = || Config { secret: secret("correct horse"), ..unlisted() };
+    let with = || Config { room: room("correct horse"), ..unlisted() };
     let mut node = Node::start(with()).await;
     let there = node.address().await;
     let mut stranger = stranger();

@@ -1,6 +1,6 @@
 //! Nodes that share an endpoint, and the allow list that travels with a run.
 
-use ffp2p_net::{Allowed, Config, Endpoint, Event, Machine, RunRequests};
+use ffp2p_net::{Config, Endpoint, Event, RunRequests};
 
 use crate::support::{Blobs, Node, content, name, run, score, unlisted};
 
@@ -34,39 +34,4 @@ async fn runs_come_and_go_on_one_port_and_stay_apart() {
 
     let is_contact = |event: &Event| matches!(event, Event::Connected(_) | Event::Received { .. });
     assert!(!second.so_far().iter().any(is_contact));
-}
-
-#[tokio::test]
-async fn a_helper_enforces_the_allow_list_of_the_run() {
-    let data = content(1_000);
-    let blob = name(&data);
-    let run = run(b"private").id;
-    let config = in_run(b"private");
-    let list = Allowed::parse(&config.machine.id().to_string()).unwrap();
-    let endpoint = Endpoint::open(&config, RunRequests::default()).await.unwrap();
-    let mut helper = Node::on(&endpoint, config, Blobs([(blob.hash, data.clone())].into())).await;
-    let peers = vec![helper.address().await];
-    let dialing = || Config { peers: peers.clone(), machine: Machine::new(), ..in_run(b"private") };
-    let mut stranger = Node::start(dialing()).await;
-    helper.connected(stranger.id()).await;
-    stranger.connected(helper.id()).await;
-
-    let config = Config { allowed: Some(list.clone()), ..dialing() };
-    let requests = RunRequests::default();
-    requests.ask(run, &config.machine, 1, Some(&list));
-    let endpoint = Endpoint::open(&config, requests).await.unwrap();
-    let mut owner = Node::on(&endpoint, config, Blobs::default()).await;
-    helper.connected(owner.id()).await;
-    helper.wait_for(Event::Disconnected(stranger.id())).await;
-    owner.connected(helper.id()).await;
-
-    helper.handle.broadcast(score(1));
-    owner.wait_for(Event::Received { from: helper.id(), message: score(1) }).await;
-    owner.handle.fetch(blob, helper.id());
-    owner.wait_for(Event::Fetched { blob, bytes: data }).await;
-
-    stranger.handle.fetch(blob, helper.id());
-    stranger.until(|event| matches!(event, Event::FetchFailed { .. }).then_some(())).await;
-    assert!(stranger.handle.fetch_spec(helper.id(), run).await.is_err());
-    assert!(!stranger.so_far().iter().any(|event| matches!(event, Event::Received { .. })));
 }

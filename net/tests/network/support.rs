@@ -37,6 +37,7 @@ pub(crate) fn config(folder: &Path, run: Option<RunInfo>) -> Config {
         run,
         listen: Listen::At(vec!["127.0.0.1:0".parse().unwrap()]),
         mdns: false,
+        room: ffp2p_net::Room::in_memory("the room of the tests").unwrap(),
         rendezvous: Some(folder.to_owned()),
         ..Config::default()
     }

@@ -24,7 +24,7 @@ const COMMON: [(&str, &str); 13] = [
 const GROUPS: [(&str, &str); 5] = [
     ("Commands", "open train join predict export"),
     ("Commands for models", "sweep compare eval inspect verify replay"),
-    ("Commands for several machines", "up status stop invite doctor pause resume"),
+    ("Commands for several machines", "room up status stop invite doctor pause resume"),
     ("Commands for the files on this machine", "projects runs data forget"),
     ("Other commands", "example bench sim completions man"),
 ];

@@ -2,6 +2,7 @@
 
 mod help;
 mod model;
+mod room;
 mod shared;
 mod sweep;
 
@@ -14,6 +15,8 @@ use shared::TimeArgs;
 
 pub use self::shared::with_label_columns;
 pub use model::{EvalArgs, ExportArgs, InspectArgs, PredictArgs, VerifyArgs};
+pub use room::RoomArgs;
+pub(crate) use room::RoomCommand;
 pub use shared::{KeepArgs, NetworkArgs, NodeArgs, OutputArgs};
 pub use sweep::{CompareArgs, SweepArgs};
 
@@ -40,7 +43,7 @@ pub enum Command {
     /// Open this machine's page in a browser, to train and try a model. Also plain `ffp2p`
     #[command(after_help = "Examples:\n  ffp2p open\n  ffp2p open --dashboard 0.0.0.0:4478")]
     Open(OpenArgs),
-    /// Start a run, or help with the runs on this network, one after another
+    /// Start a run, or help with the runs of this machine's room, one after another
     #[command(after_help = "Examples:\n  ffp2p join --data folder:pets --name pets\n  ffp2p join")]
     Join(JoinArgs),
     /// Start several nodes on this host and watch them in one terminal
@@ -138,6 +141,10 @@ pub enum Command {
         after_help = "Examples:\n  ffp2p compare\n  ffp2p compare pets --csv\n  ffp2p compare 3f2a 9c1e"
     )]
     Compare(CompareArgs),
+    /// Show the room's code, machines and jobs; enter or leave a room, or remove a machine
+    #[command(after_help = "Examples:\n  ffp2p room\n  ffp2p room join\n  ffp2p room remove pc7")]
+    #[command(mut_args = |flag| flag.global(true))]
+    Room(RoomArgs),
 }
 
 /// `ffp2p example`

@@ -74,20 +74,17 @@ pub struct NetworkArgs {
     /// Folder through which nodes on one host find each other [default: one per user]
     #[arg(long, value_name = "DIR")]
     pub(crate) rendezvous: Option<PathBuf>,
-    /// Lock the run with a secret, or access a locked run
+    /// Use this secret instead of the room's remembered code
     ///
     /// Asks for the secret, or reads it from FILE. You can also set FFP2P_SECRET.
     #[arg(long, value_name = "FILE", num_args = 0..=1, require_equals = true)]
     pub(crate) secret: Option<Option<PathBuf>>,
-    /// Admit only the machines listed in this file; `ffp2p doctor` prints a machine's entry
-    #[arg(long, value_name = "FILE")]
-    pub(crate) allow: Option<PathBuf>,
 }
 
 impl NetworkArgs {
     /// These values as flags for another process, without the secret.
     pub(crate) fn to_flags(&self) -> Vec<OsString> {
-        let Self { listen, peer, swarm, no_mdns, rendezvous, secret: _, allow } = self;
+        let Self { listen, peer, swarm, no_mdns, rendezvous, secret: _ } = self;
         let mut flags = Vec::new();
         flags.extend(listen.iter().map(|at| format!("--listen={at}").into()));
         flags.extend(peer.iter().map(|at| format!("--peer={at}").into()));
@@ -95,10 +92,8 @@ impl NetworkArgs {
         if *no_mdns {
             flags.push("--no-mdns".into());
         }
-        for (flag, path) in [("--rendezvous", rendezvous), ("--allow", allow)] {
-            if let Some(path) = path {
-                flags.extend([flag.into(), path.into()]);
-            }
+        if let Some(folder) = rendezvous {
+            flags.extend(["--rendezvous".into(), folder.into()]);
         }
         flags
     }

@@ -54,8 +54,7 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
         Err(CommandError::NothingYet(_)) if args.run.is_none() => None,
         found => Some(found?),
     };
-    let token =
-        network.secret.as_ref().map(|_| random_text(TOKEN_LENGTH)).transpose().map_err(failed)?;
+    let token = Some(random_text(TOKEN_LENGTH).map_err(failed)?);
     let token = token.map_or_else(String::new, |random| format!("/{random}"));
     let port = args.network.listen()?.first().map(SocketAddr::port).filter(|port| *port != 0);
     let port = port.unwrap_or(DEFAULT_PORT);
@@ -112,5 +111,5 @@ fn join_arguments(run: Option<&Joinable>, peer: SocketAddr, network: &Config) ->
     if network.swarm != Config::default().swarm {
         text += &format!(" --swarm={}", network.swarm);
     }
-    if network.secret.is_some() { text + " --secret" } else { text }
+    if network.room.is_given() { text + " --secret" } else { text }
 }

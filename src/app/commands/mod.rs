@@ -14,6 +14,7 @@ mod open;
 mod predict;
 mod projects;
 mod replay;
+mod room;
 mod runs;
 mod shared;
 mod sim;
@@ -79,6 +80,7 @@ pub fn run(command: Command) -> Result<(), CommandError> {
         Command::Replay(args) => replay::run(args),
         Command::Doctor(args) => doctor::run(args),
         Command::Runs(args) => runs::run(args),
+        Command::Room(args) => room::run(args),
         Command::Data(args) => data::run(args),
         Command::Example(args) => example::run(&args),
         Command::Invite(args) => invite::run(args),

@@ -165,10 +165,10 @@ fn list_live(args: &RunsArgs) -> Result<Vec<RunRow>, CommandError> {
         line(note);
     }
     for at in locked {
-        line(&match network.secret {
-            _ if args.json => locked_as_json(&at),
-            Some(_) => format!("a node at {at} has another secret, or none"),
-            None => format!("locked  at {at}; --secret asks for its secret"),
+        line(&if args.json {
+            locked_as_json(&at)
+        } else {
+            crate::node::joining::error::other_room(&[at])
         });
     }
     Ok(rows)

@@ -116,6 +116,7 @@ fn go_online(
     CheckedNode { network, protocol, .. }: CheckedNode,
 ) -> Result<(Network, ffp2p_proto::Config, Online), CommandError> {
     let mut network = node.network.settle(network)?;
+    super::shared::access::show_code(&network.room, node.output.json)?;
     network.name = node.node_name.clone().unwrap_or(network.name);
     let online = Online::start(Env::process(), &network)?;
     Ok((network, ffp2p_proto::Config { audit_seed: private_seed(), ..protocol }, online))

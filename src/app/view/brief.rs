@@ -154,7 +154,7 @@ impl Brief {
             Topic::Sharing if replace(&mut self.has_shown_sharing, true) => return None,
             Topic::Invite if replace(&mut self.has_invited, true) => return None,
             Topic::Task | Topic::Fitting => return None,
-            Topic::Sharing => return Some(StatusLine::warning("Sharing", text)),
+            Topic::Sharing => return Some(StatusLine::new("Sharing", text)),
             Topic::Warning => return Some(StatusLine::warning("Warning", text)),
             Topic::Remark => return Some(StatusLine::note(text)),
             Topic::Data => "Data",

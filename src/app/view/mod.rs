@@ -4,6 +4,7 @@ mod board;
 mod brief;
 pub(crate) mod comparison;
 mod errors;
+pub(crate) mod keyboard;
 pub(crate) mod layout;
 mod machines;
 mod output;
@@ -20,6 +21,7 @@ pub(crate) use errors::{
 };
 pub(crate) use layout::Counter;
 pub(crate) use output::{StandardOutput, can_ask, line};
+pub(crate) use printer::Question;
 pub use queue::Log;
 pub(crate) use sentences::{sentence, time_spent, trained};
 pub use sinks::{JsonLines, TextView, for_stdout};

@@ -10,6 +10,7 @@ use std::{
 
 use console::{Term, truncate_str};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use parking_lot::Mutex;
 
 use super::{
     board::{Board, Compact},
@@ -59,7 +60,6 @@ pub(super) fn run(style: Style, queue: &Receiver) {
     let has_board = style != Style::Lines;
     let brief = (style == Style::Brief).then(Brief::default);
     let mut printer = Printer { has_board, brief, ..Printer::default() };
-    let mut terminal = Terminal::default();
     let started = Instant::now();
     let mut next_draw = started;
     let mut is_open = true;
@@ -68,7 +68,7 @@ pub(super) fn run(style: Style, queue: &Receiver) {
         let waiting = Instant::now();
         let item = queue.receive(TICK);
         if waiting.elapsed() > SUSPENDED {
-            terminal.detach();
+            SCREEN.lock().detach();
         }
 
         let now = started.elapsed().as_secs_f64();
@@ -92,14 +92,39 @@ pub(super) fn run(style: Style, queue: &Receiver) {
 
         if !has_board {
             print(&printer.take_lines(now));
-        } else if Instant::now() >= next_draw || !is_open {
+        } else if let mut terminal = SCREEN.lock()
+            && ((Instant::now() >= next_draw && terminal.questions == 0) || !is_open)
+        {
             terminal.draw(&printer.take_lines(now), |columns, rows| {
                 printer.live_lines(now, columns, rows)
             });
             next_draw = Instant::now() + TICK;
         }
     }
-    terminal.detach();
+    SCREEN.lock().detach();
+}
+
+static SCREEN: Mutex<Terminal> = Mutex::new(Terminal { bar: None, columns: 0, questions: 0 });
+
+/// While this lives, the board is off the screen and sentences are held back, so that the user can read and type.
+#[derive(Debug)]
+pub(crate) struct Question(());
+
+impl Question {
+    pub(crate) fn begin() -> Self {
+        let mut terminal = SCREEN.lock();
+        terminal.questions += 1;
+        if let Some(bar) = terminal.bar.take() {
+            bar.finish_and_clear();
+        }
+        Self(())
+    }
+}
+
+impl Drop for Question {
+    fn drop(&mut self) {
+        SCREEN.lock().questions -= 1;
+    }
 }
 
 /// Chooses the lines that scroll. Times are in seconds.
@@ -233,6 +258,7 @@ struct Terminal {
     bar: Option<ProgressBar>,
     /// The width that the board was drawn for.
     columns: usize,
+    questions: usize,
 }
 
 impl Terminal {

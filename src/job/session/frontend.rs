@@ -2,14 +2,12 @@
 
 use std::{fmt::Display, pin::Pin};
 
-use ffp2p_proto::Hash;
-
 use super::selected_run::{SelectedRun, Target};
 use crate::{
     events::{Comparison, EventSink},
     node::{Departure, Dismissal, Fits, JoinError, Network, Node, NodeError},
     spec::Spec,
-    store::{Disk, StoreError},
+    store::StoreError,
     text::megabytes,
     train::config::RunConfig,
 };
@@ -29,7 +27,7 @@ pub(crate) trait Frontend {
     /// Adds the notes that accompany a node.
     fn with_notes(&self, sink: Box<dyn EventSink>, node: NodeFacts<'_>) -> Box<dyn EventSink>;
 
-    /// Chooses the first run. If it is locked, this prompts for its secret and stores it in `visitor`.
+    /// Chooses the first run. It may ask for a room's code.
     async fn choose(
         &self,
         given: &RunConfig,
@@ -40,13 +38,11 @@ pub(crate) trait Frontend {
     /// Gets the pretrained networks that the run's model file includes.
     fn require_backbones(&self, spec: &Spec, visitor: &Network) -> Result<(), Self::Error>;
 
-    /// Refuses a store whose run had a secret or an allow list that `network` lacks. It may prompt for the secret.
-    fn enforce_guards(
-        &self,
-        network: &mut Network,
-        run: Hash,
-        disk: &Disk,
-    ) -> Result<(), Self::Error>;
+    /// Whether Enter starts the demonstration while there is no job.
+    fn offers_demonstration(&self) -> bool;
+
+    /// Attends to the user while this machine waits for a job. Returns when Enter is pressed.
+    async fn until_enter(&self, visitor: &Network) -> Result<(), Self::Error>;
 
     /// Runs the node under the user's control, until it ends or departs for another run.
     async fn run_node(
@@ -76,7 +72,8 @@ pub(crate) struct NodeFacts<'a> {
     pub(crate) threads: usize,
     /// Whether the session has switched to a run with the same settings.
     pub(crate) has_moved: bool,
-    pub(crate) is_locked: bool,
+    /// Whether other machines need `--secret`.
+    pub(crate) has_secret: bool,
     pub(crate) on_disk: bool,
     pub(crate) exit_when_done: bool,
     pub(crate) helps_all_day: bool,

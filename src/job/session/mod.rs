@@ -15,7 +15,7 @@ use super::{Job, check_out};
 use crate::{
     env::Env,
     events::{
-        EventSink, NoteKind,
+        EventSink, Note, NoteKind, Topic,
         notes::{note, report_data},
     },
     model::{FileKind, Which},
@@ -155,7 +155,6 @@ impl<F: Frontend> Session<F> {
         let mut visitor = as_visitor(self.network.clone());
         let target =
             self.runtime.block_on(self.frontend.choose(&self.given, &mut visitor, &mut *sink))?;
-        self.network.secret = visitor.secret;
 
         let books = Arc::new(Bookkeeper::new(&self.env, &self.network));
         self.runtime.spawn(Arc::clone(&books).keep_syncing(self.is_helper()));
@@ -167,6 +166,7 @@ impl<F: Frontend> Session<F> {
             self.resume_sweeps(&books.helped());
         }
 
+        let is_idle = matches!(target, Target::Later(None));
         let mut first = None;
         match target {
             Target::Invitation(invitation) => return self.contribute(invitation, sink),
@@ -179,13 +179,16 @@ impl<F: Frontend> Session<F> {
             Target::Later(None) => {}
         }
 
+        // It is offered only to a user who has found nothing else to do.
+        let mut offers_demonstration = is_idle && self.frontend.offers_demonstration();
         while !self.follower.has_ended() {
             self.network.run = None;
             let is_first = first.is_some();
             let choice = match first.take() {
                 Some(choice) => choice,
-                None => self.wait_for_run(&mut *sink)?,
+                None => self.wait_for_run(offers_demonstration, &mut *sink)?,
             };
+            offers_demonstration = false;
             sink = match self.take_part(choice, sink) {
                 Ok(ControlFlow::Break(())) => return Ok(()),
                 Ok(ControlFlow::Continue(sink)) => sink,
@@ -207,9 +210,31 @@ impl<F: Frontend> Session<F> {
         Err(SessionError::Interrupted.into())
     }
 
-    fn wait_for_run(&mut self, sink: &mut dyn EventSink) -> Result<Choice, F::Error> {
+    fn wait_for_run(
+        &mut self,
+        offers_demonstration: bool,
+        sink: &mut dyn EventSink,
+    ) -> Result<Choice, F::Error> {
         let visitor = as_visitor(self.network.clone());
-        Ok(Choice::on_network(self.runtime.block_on(self.follower.next_run(&visitor, sink))?))
+        if offers_demonstration {
+            let offer = "there is no job yet; press Enter to train a demo on generated digits";
+            note(sink, Note::about(Topic::Next, offer));
+        }
+
+        let demanded = async {
+            loop {
+                self.frontend.until_enter(&visitor).await?;
+                if offers_demonstration {
+                    return Ok(Choice::Demonstration);
+                }
+            }
+        };
+        self.runtime.block_on(async {
+            tokio::select! {
+                found = self.follower.next_run(&visitor, sink) => Ok(Choice::on_network(found?)),
+                choice = demanded => choice,
+            }
+        })
     }
 
     /// Whether a helper goes on to the next run after an error. If it cannot join the run that it found at once, its
@@ -346,7 +371,6 @@ impl<F: Frontend> Session<F> {
             self.frontend.require_backbones(spec, &visitor)?;
         }
 
-        self.network.secret = visitor.secret;
         self.network.run = visitor.run;
         if self.options.is_apart
             && let Some(name) = &selected.name
@@ -369,7 +393,7 @@ impl<F: Frontend> Session<F> {
         if is_owner
             && !was_warned
             && !self.options.has_parent
-            && let Some(exposure) = exposure_note(spec, &self.network)
+            && let Some(exposure) = exposure_note(spec)
         {
             note(sink, exposure.with_kind(NoteKind::Exposure));
         }

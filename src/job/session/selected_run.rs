@@ -26,7 +26,7 @@ use crate::{
         },
         lifecycle::{lookout::Lookout, offers::Offer},
     },
-    store::{Guard, KeptRun, kept::catalogue::Ticket},
+    store::{Audience, KeptRun, kept::catalogue::Ticket},
     train::config::RunConfig,
 };
 
@@ -179,10 +179,9 @@ impl Loader<'_> {
         let is_resumed = kept.is_some();
         let had_workers = found.is_complete() || found.workers() > 0;
 
-        // A stored run that lacks its lock will be refused, and must not be announced either.
+        // A stored run that was shared more narrowly will be refused, and must not be announced either.
         let announcement = if let Some(kept) = &kept
-            && (network.secret.is_some() || !Guard::Secret.is_recorded_for(kept))
-            && (network.allowed.is_some() || !Guard::AllowList.is_recorded_for(kept))
+            && Audience::of(network).admits(kept)
         {
             let info = announcement(name.clone(), kept.data().as_deref());
             Some(Announcement::start(env, network, info, None, None, sink.gauge()))

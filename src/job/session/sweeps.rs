@@ -172,7 +172,7 @@ impl<F: Frontend> Session<F> {
         member: &Member,
         sink: &mut dyn EventSink,
     ) -> Result<Leaving, JoinError> {
-        let Self { follower, frontend, options, config, network, runtime, env, .. } = self;
+        let Self { follower, frontend, options, config, runtime, env, .. } = self;
         let Some(net) = member.net() else { return Ok(Leaving::CalledAway) };
         let mut out = options.job.out.as_deref();
         let attending = async {
@@ -204,7 +204,7 @@ impl<F: Frontend> Session<F> {
         runtime.block_on(async {
             tokio::select! {
                 leaving = attending => leaving,
-                _ = follower.watch_node(net, network.secret.is_some(), || Some(member.own_state())) => {
+                _ = follower.watch_node(net, || Some(member.own_state())) => {
                     Ok(Leaving::CalledAway)
                 }
             }

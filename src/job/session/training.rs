@@ -14,7 +14,7 @@ use crate::{
     events::EventSink,
     node::{Departure, Fits, Launch, Node, Settings, joining::loading::adopt_statistics},
     store::{
-        StoreUser, Untrained,
+        Audience, StoreUser, Untrained,
         kept::{catalogue::Entry, opening::OpenStore},
     },
     train::config::{
@@ -66,7 +66,7 @@ impl<F: Frontend> Session<F> {
             earlier_run,
             threads: self.options.threads,
             has_moved: self.moves > 0,
-            is_locked: self.network.secret.is_some(),
+            has_secret: self.network.room.is_given(),
             on_disk: disk.is_some(),
             exit_when_done,
             helps_all_day: self.helps_all_day,
@@ -161,7 +161,7 @@ impl<F: Frontend> Session<F> {
         let is_training = || state().is_some_and(|state| state.standing == Standing::Unfinished);
         let called_away = async {
             tokio::select! {
-                dismissal = self.follower.watch_node(&net, self.network.secret.is_some(), state) => dismissal,
+                dismissal = self.follower.watch_node(&net, state) => dismissal,
                 dismissal = until_offered(&self.env, entry, &self.network, is_training), if exits.awaits_offer => dismissal,
             }
         };
@@ -199,8 +199,9 @@ impl<F: Frontend> Session<F> {
             records_data_path: When::InDefaultStore,
             caches_start_model: When::InDefaultStore,
         };
+        let siblings = self.options.job.store.is_none() || self.options.has_parent;
         start.open(&self.env, sink, |disk| match disk {
-            Some(disk) => self.frontend.enforce_guards(&mut self.network, draft.network_id, disk),
+            Some(disk) => Ok(Audience::of(&self.network).enforce(disk, siblings)?),
             None => Ok(()),
         })
     }

@@ -20,7 +20,7 @@ use crate::{
         completion::{Completion, TaskContext},
         description::{about_absent_data, about_data, as_demonstration, run_info},
         error::NodeError,
-        joining::network::{is_restricted, start_node},
+        joining::network::start_node,
         peers::{
             announcement::JobShare,
             bundles::Bundles,
@@ -30,7 +30,7 @@ use crate::{
         },
         persistence::Persistence,
         quick_fit::Fitter,
-        reporting::{Reporter, warning},
+        reporting::Reporter,
         sharing::Serving,
         shell::Shell,
         trainer::{ComputeGate, Reply, Trainer},
@@ -40,8 +40,8 @@ use crate::{
         Run, Spec,
         checkpoint::{change_len, checkpoints_len},
     },
-    store::{Disk, Guard},
-    system::{activity::Working, now_ms, pool::Pool},
+    store::{Audience, Disk},
+    system::{activity::Working, pool::Pool},
     train::{random_starts::RandomStarts, schedule::Schedule},
 };
 
@@ -71,11 +71,6 @@ impl Node {
         settings: Settings,
         sink: Box<dyn EventSink>,
     ) -> Result<Self, NodeError> {
-        // The request carries the allow list to the machines that help.
-        if let Some(allowed) = &network.allowed {
-            let id = run_info(&run.spec, &network, None, None).id;
-            Env::process().requests().ask(id, &network.machine, now_ms(), Some(allowed));
-        }
         Self::launch(Env::process(), run.into(), network, settings, sink).await
     }
 
@@ -91,10 +86,8 @@ impl Node {
         let env = &env.uninterruptible();
         let spec = launch.inputs.spec();
         spec.check_fetchable(ffp2p_net::MAX_BLOB).map_err(NodeError::Spec)?;
-        let has_secret = network.secret.is_some();
-        let has_list = is_restricted(env, &network, run_info(spec, &network, None, None).id);
         if let Some(disk) = &settings.disk {
-            Guard::enforce(disk, has_secret, has_list, false)?;
+            Audience::of(&network).enforce(disk, false)?;
         }
 
         let (mut node, restored) = Self::assemble(env, launch, network, settings, sink).await?;
@@ -122,8 +115,6 @@ impl Node {
 
         let about = describe(&inputs, is_demonstration);
         let info = run_info(&spec, &network, name, Some(about.clone()));
-        let is_open = network.secret.is_none() && !is_restricted(env, &network, info.id);
-        let warning = inputs.run().and_then(|run| warning(run, is_open));
         let capacity = Capacity::new(info.id);
         let is_helper = env.requests().of(info.id).get(&network.machine.id().key()).is_none();
         let seating = Seating::new(plan.clone(), &config, !is_helper);
@@ -170,7 +161,7 @@ impl Node {
             fitter: Fitter::new(Arc::clone(&context), &mut state),
             completion: Completion::new(context, random_starts, out.clone(), durability, exits),
             other_runs,
-            reporter: Reporter::new(sink, spec.clone(), net.id(), name, warning),
+            reporter: Reporter::new(sink, spec.clone(), net.id(), name),
             spec,
             out,
             net,

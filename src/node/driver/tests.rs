@@ -155,19 +155,19 @@ async fn a_locked_run_is_not_resumed_without_its_lock() {
     let run = Spec::builder().layers([784, 8]).check(Data::open("digits:200+20").unwrap()).unwrap();
     let state = StateDir::at(folder.path().join("runs"));
     let claim = || state.claim(&run.spec, StoreUser::Node).unwrap();
-    let start = |disk, secret| {
+    let start = |disk, room| {
         let listen = ffp2p_net::Listen::At(vec!["127.0.0.1:0".parse().unwrap()]);
-        let network = ffp2p_net::Config { listen, mdns: false, secret, ..Default::default() };
+        let network = ffp2p_net::Config { listen, mdns: false, room, ..Default::default() };
         let settings = Settings { threads: 1, disk: Some(disk), ..Settings::default() };
         Node::start(run.clone(), network, settings, Box::new(|_: &Event| ()))
     };
-    let secret = ffp2p_net::Secret::derive("eight or more").unwrap();
+    let secret = ffp2p_net::Room::in_memory("eight or more").unwrap();
     let first = claim();
     let second = claim();
-    close(start(first, Some(secret.clone())).await.unwrap()).await;
+    close(start(first, secret.clone()).await.unwrap()).await;
     for disk in [claim(), second] {
-        let error = start(disk, None).await.unwrap_err();
+        let error = start(disk, ffp2p_net::Room::in_folder(folder.path())).await.unwrap_err();
         assert!(matches!(error, NodeError::Store(StoreError::Locked { .. })), "{error}");
     }
-    close(start(claim(), Some(secret)).await.unwrap()).await;
+    close(start(claim(), secret).await.unwrap()).await;
 }

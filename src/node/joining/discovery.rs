@@ -39,8 +39,6 @@ const HEARTBEAT_WAIT: Duration = Duration::from_millis(700);
 /// A run as its peers describe it.
 #[derive(Clone, Debug)]
 pub struct FoundRun {
-    /// Whether the run was found with a secret.
-    pub(crate) is_locked: bool,
     /// The run's id on the network; unverified if `spec` is an error.
     pub(crate) id: Hash,
     /// The run's spec, or why it cannot be used.
@@ -69,7 +67,7 @@ pub(crate) struct MemberAges {
 #[derive(Debug, Default)]
 pub(crate) struct Discovery {
     pub(crate) runs: Vec<FoundRun>,
-    /// Addresses of nodes whose secret this machine lacks.
+    /// Addresses of nodes in other rooms, unless this machine has members and so takes them for strangers.
     pub(crate) locked: Vec<String>,
     /// Runs that are about to start.
     pub(crate) preparing: Vec<Preparation>,
@@ -92,7 +90,7 @@ impl Discovery {
     }
 
     /// Several answers may be about one run.
-    pub(crate) fn from_answers(env: &Env, mut answers: Vec<Found>, is_locked: bool) -> Self {
+    pub(crate) fn from_answers(env: &Env, mut answers: Vec<Found>) -> Self {
         let invitations = answers.iter().filter_map(Invitation::of).collect();
         let mut all = Self { invitations, ..Self::default() };
 
@@ -112,7 +110,7 @@ impl Discovery {
                     );
                     all.preparing.push(new);
                 }
-            } else if let Some(run) = FoundRun::from_answers(same, is_locked) {
+            } else if let Some(run) = FoundRun::from_answers(same) {
                 all.runs.push(run);
             } else {
                 all.has_visitors = true;
@@ -147,7 +145,7 @@ pub(crate) fn join_flags(settings: &[Setting]) -> String {
 
 impl FoundRun {
     /// `None` if only visitors have answered. They know nothing of the run's progress, and cannot hand it over.
-    fn from_answers(answers: &[Found], is_locked: bool) -> Option<Self> {
+    fn from_answers(answers: &[Found]) -> Option<Self> {
         let members = answers
             .iter()
             .filter(|found| found.about.as_ref().is_none_or(|about| about.data.is_some()));
@@ -183,7 +181,6 @@ impl FoundRun {
             newest: ages.min().unwrap_or_default(),
         };
         Some(Self {
-            is_locked,
             id: furthest.run,
             spec,
             about: furthest.about.clone(),
@@ -200,7 +197,6 @@ impl FoundRun {
     /// A run that no peer has described.
     pub(crate) fn from_spec(spec: Spec, id: Hash, summary: Summary) -> Self {
         Self {
-            is_locked: false,
             id,
             spec: Ok(spec),
             about: None,
@@ -359,8 +355,7 @@ impl FoundRun {
                 percent if progress.millisteps == 0 => format!("{percent} % done"),
                 percent => format!("{percent} % done, {}", speed(progress.millisteps as f64 / 1e3)),
             };
-            let access = if self.is_locked { "locked, with your secret" } else { "open" };
-            text.push_str(&format!("; {state}, {peers}; {access}"));
+            text.push_str(&format!("; {state}, {peers}"));
         }
         if !spec.is_trainable_here() {
             text.push_str("; this machine rounds differently, and can only keep replicas");
@@ -405,7 +400,7 @@ impl FoundRun {
             percent: self.percent(),
             steps_per_second: progress.map(|progress| progress.millisteps as f64 / 1e3),
             peers: progress.map(|progress| progress.workers),
-            locked: self.is_locked,
+            locked: true,
             trainable: spec.map(Spec::is_trainable_here),
             problem: self.spec.as_ref().err().cloned(),
             facts: self.summary.facts(spec),

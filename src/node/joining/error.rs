@@ -24,13 +24,13 @@ pub enum JoinError {
     /// There are several runs, and none was named.
     #[error("{0}")]
     Several(String),
-    /// The only nodes that answer have a secret, and it was not given.
-    #[error("the run at {} {}", at.join(", "), if *has_secret { OTHER_SECRET } else { NO_SECRET })]
+    /// The only nodes that answer are in another room.
+    #[error("{}; {}", other_room(at), advice(*has_secret))]
     #[non_exhaustive]
     Locked {
         /// The addresses of the nodes.
         at: Vec<String>,
-        /// Whether another secret was given.
+        /// Whether a secret was given in place of this machine's code.
         has_secret: bool,
     },
     /// The run's first machine is still reading its data.
@@ -93,12 +93,36 @@ pub enum JoinError {
     },
 }
 
-const OTHER_SECRET: &str = "has another secret than the one that was given, or none";
-const NO_SECRET: &str = "is locked: give its secret with --secret, or in a file with --secret=FILE";
+/// The addresses that a message names.
+const MAX_NAMED: usize = 3;
+
+/// Says that the nodes at these addresses lack this room's code.
+pub(crate) fn other_room(at: &[String]) -> String {
+    let named = at[..at.len().min(MAX_NAMED)].join(", ");
+    match at.len() {
+        1 => format!("the machine at {named} is in another room"),
+        ..=MAX_NAMED => format!("the machines at {named} are in another room"),
+        all => format!("the machines at {named} and {} more are in another room", all - MAX_NAMED),
+    }
+}
+
+fn advice(has_secret: bool) -> &'static str {
+    if has_secret {
+        "its secret is not the one that was given"
+    } else {
+        "to join it, type `ffp2p room join` here, and enter the code or secret that `ffp2p room code` prints there"
+    }
+}
+
+impl From<ffp2p_net::RoomError> for JoinError {
+    fn from(error: ffp2p_net::RoomError) -> Self {
+        Self::Input(error.to_string())
+    }
+}
 
 impl JoinError {
     pub(crate) fn locked(network: &ffp2p_net::Config, at: &[String]) -> Self {
-        Self::Locked { at: at.to_vec(), has_secret: network.secret.is_some() }
+        Self::Locked { at: at.to_vec(), has_secret: network.room.is_given() }
     }
 
     /// Whether the job was cancelled. No fallback may accept such an error.

@@ -2,16 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
-use ffp2p_net::{Config as Network, DEFAULT_PORT, Listen, Secret};
+use ffp2p_net::{Config as Network, DEFAULT_PORT, Listen, Room};
 
 use super::{
     discovery::{FoundRun, add_details},
     error::JoinError,
     loading::{LoadOptions, load_run},
     model_fetching::IfUnfinished,
-    network::{
-        as_visitor, is_restricted, machine_identity, record_run, until_stopped, usual_folder,
-    },
+    network::{as_visitor, machine_identity, record_run, until_stopped, usual_folder},
     search::{Joinable, await_run, discover_runs, find_joinable},
 };
 use crate::{
@@ -28,7 +26,7 @@ use crate::{
     },
     spec::Run,
     store::{
-        Guard, StoreError, StoreUser,
+        Audience, StoreError, StoreUser,
         kept::{
             catalogue::{Catalogue, Entry, Role, Scope, Ticket},
             opening::OpenStore,
@@ -75,12 +73,15 @@ pub(crate) struct OwnRun<'a> {
 }
 
 impl Lan {
-    /// The network of the command without flags: this host's name and identity, the usual port, and multicast DNS.
+    /// The network of the command without flags: this host's name, identity and room, the usual port, and multicast DNS.
     ///
     /// # Errors
-    /// If the file with this machine's identity is damaged.
+    /// If the file with this machine's identity or room is damaged.
     pub fn new() -> Result<Self, JoinError> {
+        let room = Room::default();
+        room.check()?;
         Ok(Self::with_network(Network {
+            room,
             name: host_name(),
             listen: Listen::Everywhere(DEFAULT_PORT),
             rendezvous: usual_folder(),
@@ -90,20 +91,29 @@ impl Lan {
         }))
     }
 
-    /// A network with other addresses, peers or an allow list.
+    /// A network with other addresses or peers.
     #[must_use]
     pub fn with_network(network: Network) -> Self {
         Self { network, run: None, threads: None, may_download: |_| false }
     }
 
-    /// Meets only machines with this secret. With `None`, anybody on the network can join and gets the data.
+    /// Meets the machines with this secret or code, instead of those of this machine's room. `None` changes nothing.
     ///
     /// # Errors
     /// If the secret is too short or too long.
     pub fn secret(mut self, secret: Option<&str>) -> Result<Self, JoinError> {
-        let secret = secret.map(Secret::derive).transpose();
-        self.network.secret = secret.map_err(|error| JoinError::Input(error.to_string()))?;
+        if let Some(secret) = secret {
+            self.network.room = Room::with_code(secret)?;
+        }
         Ok(self)
+    }
+
+    /// The code that lets another machine into the room. Show it only to a person.
+    ///
+    /// # Errors
+    /// If the room's file is damaged.
+    pub fn room_code(&self) -> Result<String, JoinError> {
+        Ok(self.network.room.code()?)
     }
 
     /// Chooses among several runs by a name or the first digits of an id. It also names a run that is started.
@@ -139,7 +149,7 @@ impl Lan {
     /// Finds the run, fetches its data set and its initial weights, and starts a node for it.
     ///
     /// # Errors
-    /// If there is no run or more than one, it is locked, or its inputs cannot be had.
+    /// If there is no run or more than one, it is in another room, or its inputs cannot be had.
     pub async fn join(&self, sink: impl EventSink + 'static) -> Result<Node, JoinError> {
         let sink = Tracker::new(Box::new(sink));
         let lan = self.clone();
@@ -220,7 +230,7 @@ impl Lan {
     /// Waits for the end of the run, and fetches its model from any peer. This machine does no work for it.
     ///
     /// # Errors
-    /// If there is no run or more than one, or it is locked.
+    /// If there is no run or more than one, or it is in another room.
     pub async fn export(&self, sink: impl EventSink) -> Result<Model, JoinError> {
         self.fetch(IfUnfinished::Wait, sink).await
     }
@@ -228,7 +238,7 @@ impl Lan {
     /// Fetches the run's model from any peer at once, even if the run is unfinished.
     ///
     /// # Errors
-    /// If there is no run or more than one, it is locked, or it has no checkpoints yet.
+    /// If there is no run or more than one, it is in another room, or it has no checkpoints yet.
     pub async fn export_now(&self, sink: impl EventSink) -> Result<Model, JoinError> {
         self.fetch(IfUnfinished::TakeLatest, sink).await
     }
@@ -286,11 +296,8 @@ impl Lan {
         let entry = Entry { network_id, name: name.clone(), access, ..entry };
         let catalogue = Catalogue::of(env);
         catalogue.load_requests(&entry, env.requests());
-        // A request without the run's allow list would lift it for all helpers.
         if let Some(disk) = &disk {
-            let has_allow_list = is_restricted(env, &network, network_id);
-            Guard::enforce(disk, network.secret.is_some(), has_allow_list, false)
-                .map_err(NodeError::from)?;
+            Audience::of(&network).enforce(disk, false).map_err(NodeError::from)?;
         }
         let ticket = own.and_then(|own| own.ticket);
         record_run(env, &catalogue, entry, ticket, &network, given.is_some());

@@ -5,7 +5,7 @@
 pub(crate) mod backbone;
 pub(crate) mod candidates;
 pub(crate) mod discovery;
-mod error;
+pub(crate) mod error;
 pub(crate) mod lan;
 pub(crate) mod loading;
 pub(crate) mod model_fetching;

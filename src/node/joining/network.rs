@@ -5,7 +5,7 @@
 //! A command keeps one endpoint: its searches, downloads and runs are nodes that share one port and one set of connections.
 //! So connections outlive runs, while a helper that returns is a newcomer without old leases. A program that has not gone
 //! [`Online`] gets an endpoint for each node, so that it can run several networks. The library and the project page open an
-//! endpoint for each job, because jobs may have different secrets.
+//! endpoint for each job, because jobs may have different rooms.
 
 use std::{
     io,
@@ -26,7 +26,7 @@ use tokio::{
 
 use crate::{
     env::{Cancelled, Env},
-    node::{JoinError, NodeError},
+    node::{JoinError, NodeError, room::resources},
     store::kept::catalogue::{Catalogue, Entry, Ticket},
     system::{control::CONTROL_POLL, folders::home_state},
     text::shown_path,
@@ -189,20 +189,10 @@ pub(crate) fn record_run(
 ) -> Entry {
     let entry = catalogue.record(entry, ticket);
     if asks {
-        env.requests().ask(
-            entry.network_id,
-            &network.machine,
-            entry.stamp,
-            network.allowed.as_ref(),
-        );
+        env.requests().ask(entry.network_id, &network.machine, entry.stamp);
     }
     catalogue.sync_requests(&entry, env.requests());
     entry
-}
-
-/// Whether this machine's own allow list, or that of the machine that asked for the run, limits who gets it.
-pub(crate) fn is_restricted(env: &Env, network: &Config, run: ffp2p_proto::Hash) -> bool {
-    network.allowed.is_some() || env.requests().of(run).binds(&network.machine.id().key())
 }
 
 /// The runtime of a command. Until it is dropped, the process has its endpoint.
@@ -247,7 +237,7 @@ impl Drop for Online {
 }
 
 async fn open(env: &Env, network: &Config) -> Result<Endpoint, StartError> {
-    Endpoint::open(network, env.requests().clone()).await
+    Endpoint::open(&Config { resources, ..network.clone() }, env.requests().clone()).await
 }
 
 /// The only way to start a node.
@@ -256,8 +246,7 @@ pub(crate) async fn start_node(
     network: Config,
     blobs: Arc<dyn BlobSource>,
 ) -> Result<Started, StartError> {
-    if let Some(endpoint) = shared_endpoint(env, &network).await? {
-        let offer = SHARED.lock().await.as_ref().and_then(|shared| shared.offer);
+    if let Some((endpoint, offer)) = shared_endpoint(&network).await {
         let (net, events) = endpoint.add_node(network, blobs).await?;
         net.set_offer(offer);
         return Ok((net, events));
@@ -271,21 +260,12 @@ pub(crate) async fn start_node(
     endpoint?.into_node(network, blobs).await
 }
 
-async fn shared_endpoint(env: &Env, network: &Config) -> Result<Option<Endpoint>, StartError> {
-    let mut shared = SHARED.lock().await;
-    let Some(Shared { config, endpoint, .. }) =
-        shared.as_mut().filter(|shared| shared.config.swarm == network.swarm)
-    else {
-        return Ok(None);
-    };
-
-    // The user has typed a secret since, and that is a part of every handshake.
-    if network.secret.is_some() && network.secret != config.secret {
-        endpoint.clone().close().await;
-        *endpoint = open(env, &Config { secret: network.secret.clone(), ..config.clone() }).await?;
-        config.secret.clone_from(&network.secret);
-    }
-    Ok((network.secret == config.secret).then(|| endpoint.clone()))
+/// The endpoint of this process, if it is in the same room and swarm, and its offer.
+async fn shared_endpoint(network: &Config) -> Option<(Endpoint, Option<Offer>)> {
+    let shared = SHARED.lock().await;
+    let Shared { config, endpoint, offer } = shared.as_ref()?;
+    let is_same = config.swarm == network.swarm && config.room.is_same(&network.room);
+    is_same.then(|| (endpoint.clone(), *offer))
 }
 
 /// One worker thread handles a gigabit, and avoids waking another thread for each packet.

@@ -70,7 +70,7 @@ impl Discovery {
             && (self.has_met_a_run || self.report.as_ref().is_some_and(Report::awaits_a_peer))
     }
 
-    /// Whether the search found nothing but machines with another secret.
+    /// Whether the search found nothing but machines of another room.
     fn is_locked_out(&self) -> bool {
         self.is_empty() && !self.locked.is_empty()
     }

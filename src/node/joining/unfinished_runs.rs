@@ -9,7 +9,7 @@ use crate::{
     node::JoinError,
     spec::{Spec, typed_settings},
     store::{
-        KeptRun, Origin, StateDir,
+        Audience, KeptRun, Origin, StateDir,
         kept::{
             listing::{kept_as_text, kept_runs},
             requests::is_stopped,
@@ -21,7 +21,7 @@ use crate::{
 /// An older run is resumed only if the user names it.
 const MAX_AGE: Duration = Duration::from_hours(30 * 24);
 
-/// Whether a plain `join` would start this run anyway.
+/// Whether this is the demonstration, which starts only when it is asked for.
 fn is_default(spec: &Spec) -> bool {
     let is_on_digits = Source::of_id(&spec.data) == Some(Source::DIGITS);
     is_on_digits && spec.start.is_none() && typed_settings(spec, None).is_empty()
@@ -37,10 +37,12 @@ fn is_resumable(run: &KeptRun) -> bool {
         && !run.last_used().elapsed().is_ok_and(|age| age > MAX_AGE)
 }
 
-/// Recent unfinished runs that this machine can train, the latest first, except stopped and replaced ones and the default
-/// run. If one is this machine's latest request among them, only that run is returned.
+/// Recent unfinished runs that this machine can train, the latest first, except stopped and replaced ones, those of
+/// other rooms, and the default run. If one is this machine's latest request among them, only that run is returned.
 pub(crate) fn resumable_runs(env: &Env, network: &ffp2p_net::Config) -> Vec<KeptRun> {
     let mut runs: Vec<_> = kept_runs(env).into_iter().filter(is_resumable).collect();
+    let audience = Audience::of(network);
+    runs.retain(|run| !audience.is_foreign(run));
     let mut all = Candidates::new(env, network);
     all.add_recorded();
     runs.retain(|run| !all.is_replaced(run.id()));
@@ -64,8 +66,8 @@ pub(crate) fn kept_by_name(env: &Env, network: &ffp2p_net::Config, asked: &str) 
 pub(crate) fn several_unfinished(env: &Env, runs: &[KeptRun]) -> JoinError {
     let list: Vec<_> = runs.iter().map(|run| kept_as_text(env, run)).collect();
     JoinError::Several(format!(
-        "nobody trains here now, but several unfinished runs are kept; resume one with --run ID, or start \
-         the default run with --new:\n{}",
+        "nobody trains here now, but several unfinished runs are kept; resume one with --run ID, or wait \
+         for another with --wait:\n{}",
         list.join("\n")
     ))
 }

@@ -16,9 +16,8 @@ use parking_lot::Mutex;
 
 use crate::{
     env::Env,
-    node::joining::network::is_restricted,
     store::{
-        Guard,
+        Audience,
         kept::{
             catalogue::{Catalogue, Entry, Index, Role},
             helped::HelpedRuns,
@@ -36,7 +35,6 @@ const MAX_FOLLOWED: usize = 12;
 pub(crate) struct Bookkeeper {
     env: Env,
     network: Config,
-    access: String,
     catalogue: Catalogue,
     /// The catalogue's last change and the revision of the requests, when they were last in step.
     synced: Mutex<Option<(Option<SystemTime>, u64)>>,
@@ -48,7 +46,6 @@ impl Bookkeeper {
         Self {
             env: env.clone(),
             network: network.clone(),
-            access: network.access_digest().to_string(),
             catalogue: Catalogue::of(env),
             synced: Mutex::default(),
             followed: Mutex::default(),
@@ -90,7 +87,7 @@ impl Bookkeeper {
         }
     }
 
-    /// The latest runs that were shared in this swarm and with this secret, as of the last [`Bookkeeper::sync`].
+    /// The latest runs that were shared in this swarm and room, as of the last [`Bookkeeper::sync`].
     pub(crate) fn followed(&self) -> Arc<Index> {
         Arc::clone(&self.followed.lock())
     }
@@ -107,12 +104,8 @@ impl Bookkeeper {
 
     fn has_guards_of(&self, entry: &Entry) -> bool {
         let state = self.catalogue.state();
-        let needs = |guard: Guard| {
-            entry.stores(&state).iter().any(|store| guard.is_recorded_in(&entry.folder_in(store)))
-        };
-        (self.network.secret.is_some() || !needs(Guard::Secret))
-            && (is_restricted(&self.env, &self.network, entry.network_id)
-                || !needs(Guard::AllowList))
+        let audience = Audience::of(&self.network);
+        entry.stores(&state).iter().all(|store| audience.check(&entry.folder_in(store)).is_ok())
     }
 
     /// Whether the run was stopped, and this machine keeps it only as a helper.
@@ -129,8 +122,10 @@ impl Bookkeeper {
 
         let whole = self.catalogue.read();
         let mut followed = whole.clone();
+        let access = Vec::from_iter(self.network.access_digests().iter().map(Hash::to_string));
         followed.entries.retain(|entry| {
-            entry.access.as_ref() == Some(&self.access) && entry.scope.counts_on(&self.network)
+            entry.access.as_ref().is_some_and(|own| access.contains(own))
+                && entry.scope.counts_on(&self.network)
         });
         let mut counts = [0; 2];
         followed.entries.retain(|entry| {

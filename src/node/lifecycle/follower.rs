@@ -28,7 +28,7 @@ use super::{
 use crate::{
     env::Env,
     events::{
-        EventSink,
+        EventSink, Note,
         notes::{WaitReporter, note},
         progress::Gauge,
     },
@@ -321,16 +321,14 @@ impl Follower {
                 self.mismatch.clone_from(&self.latest.mismatch);
                 note(sink, message.as_str());
             }
-            // A question for the secret would end the waiting of a machine that nobody watches.
-            if visitor.secret.is_some()
-                && self.lifecycle.phase() == Phase::Waiting
-                && !has_named_lock
-            {
+            if self.lifecycle.phase() == Phase::Waiting && !has_named_lock {
                 let locked = lookout.newly_locked().await;
                 has_named_lock = !locked.is_empty();
                 if has_named_lock {
-                    let why = JoinError::locked(visitor, &locked);
-                    note(sink, format!("{why}; if you mistyped it, press Ctrl-C and start again"));
+                    let message = JoinError::locked(visitor, &locked).to_string();
+                    // A terminal asks for the code instead, unless it is given or this machine has its members.
+                    let is_asked = !visitor.room.is_given() && !visitor.room.has_members();
+                    note(sink, if is_asked { Note::detail(message) } else { Note::new(message) });
                 }
             }
         }
@@ -349,7 +347,6 @@ impl Follower {
     pub(crate) async fn watch_node(
         &mut self,
         net: &Handle,
-        is_locked: bool,
         mut state: impl FnMut() -> Option<OwnState>,
     ) -> Dismissal {
         self.attach(net);
@@ -359,7 +356,7 @@ impl Follower {
             if lookout.is_some() != self.lifecycle.is_looking() {
                 lookout = match lookout {
                     Some(_) => None,
-                    None => Some(Lookout::beside(&self.env, net, run, is_locked)),
+                    None => Some(Lookout::beside(&self.env, net, run)),
                 };
             }
             sleep(2 * TICK).await;

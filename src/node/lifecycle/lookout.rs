@@ -7,7 +7,7 @@ use std::{
 };
 
 use ffp2p_net::{
-    Config, Described, Event, Found, Handle, NoBlobs, PeerInfo, Refusal, Rejection, Report,
+    Config, Described, Event, Found, Handle, NoBlobs, PeerInfo, Refusal, Rejection, Report, Room,
 };
 use ffp2p_proto::{Hash, NodeId, seats::Seats};
 use parking_lot::Mutex;
@@ -76,17 +76,18 @@ pub(crate) struct Lookout {
     env: Env,
     net: Handle,
     seen: Arc<Mutex<Seen>>,
-    is_locked: bool,
+    /// `None` beside a node.
+    room: Option<Room>,
     tasks: JoinSet<()>,
 }
 
 impl Lookout {
     /// Looks through a running node. The peers of its `own` run are not asked.
-    pub(crate) fn beside(env: &Env, net: &Handle, own: Option<Hash>, is_locked: bool) -> Self {
+    pub(crate) fn beside(env: &Env, net: &Handle, own: Option<Hash>) -> Self {
         let seen = Arc::default();
         let mut tasks = JoinSet::new();
         tasks.spawn(keep_asking(net.clone(), own, Arc::clone(&seen)));
-        Self { env: env.clone(), net: net.clone(), seen, is_locked, tasks }
+        Self { env: env.clone(), net: net.clone(), seen, room: None, tasks }
     }
 
     /// Looks through a node of its own, which has no run.
@@ -94,14 +95,16 @@ impl Lookout {
         let config = Config { run: None, visits: true, ..network.clone() };
         let (net, mut events) =
             start_node(env, config, Arc::new(NoBlobs)).await.map_err(NodeError::from)?;
-        let mut lookout = Self::beside(env, &net, None, network.secret.is_some());
+        let mut lookout = Self::beside(env, &net, None);
+        lookout.room = Some(network.room.clone());
         let seen = Arc::clone(&lookout.seen);
         lookout.tasks.spawn(async move {
             while let Some(event) = events.recv().await {
                 let mut seen = seen.lock();
                 seen.has_failure |=
                     matches!(event, Event::KeptOut { .. } | Event::NotReached { .. });
-                if let Event::Refused { reason: reason @ Refusal::OtherVersion(_), .. } = event {
+                if let Event::Refused { reason: reason @ Refusal::OtherVersion { .. }, .. } = event
+                {
                     seen.mismatch = Some(reason);
                 } else if let Event::KeptOut { why: why @ Rejection::OtherVersion, .. } = event {
                     seen.mismatch = Some(Refusal::Handshake(why));
@@ -134,14 +137,15 @@ impl Lookout {
             self.until_answer(ANSWER_GRACE, further).await;
             report = self.net.report().await;
         }
-        let locked = report.as_ref().map(Report::locked).unwrap_or_default();
+        let locked =
+            report.as_ref().filter(|_| self.seeks_room()).map(Report::locked).unwrap_or_default();
         Discovery { locked, has_met_a_run, report, ..self.discovery() }
     }
 
     async fn until_answer(&self, wait: Duration, further: Duration) -> bool {
         let mut deadline = Instant::now() + wait;
         while Instant::now() < deadline {
-            if self.has_answer() || !self.newly_locked().await.is_empty() {
+            if self.has_answer() || (self.seeks_room() && !self.newly_locked().await.is_empty()) {
                 deadline = deadline.min(Instant::now() + further);
             }
             tokio::time::sleep(TICK / 4).await;
@@ -149,11 +153,16 @@ impl Lookout {
         self.has_answer()
     }
 
+    /// Whether another room may be the one that the user means.
+    fn seeks_room(&self) -> bool {
+        self.room.as_ref().is_some_and(|room| !room.has_members())
+    }
+
     fn has_answer(&self) -> bool {
         !self.seen.lock().answers.is_empty()
     }
 
-    /// The addresses of nodes with another secret, if a connection has failed since the last call.
+    /// The addresses of nodes in other rooms, if a connection has failed since the last call.
     pub(crate) async fn newly_locked(&self) -> Vec<String> {
         if !std::mem::take(&mut self.seen.lock().has_failure) {
             return Vec::new();
@@ -189,11 +198,7 @@ impl Lookout {
         drop(seen);
 
         idle.sort();
-        let mut all = Discovery {
-            idle,
-            mismatch,
-            ..Discovery::from_answers(&self.env, answers, self.is_locked)
-        };
+        let mut all = Discovery { idle, mismatch, ..Discovery::from_answers(&self.env, answers) };
         for run in &mut all.runs {
             run.is_attended = self.is_attended(run.id);
         }

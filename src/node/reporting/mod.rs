@@ -37,7 +37,6 @@ use takeovers::{Reason, Takeover, Takeovers};
 
 pub(crate) use effort::time_shares;
 pub(crate) use names::Names;
-pub(crate) use network::warning;
 
 const MAX_PACES: usize = 64;
 
@@ -53,8 +52,6 @@ pub(super) struct Reporter {
     rate: StepRate,
     /// Whether the node was reported to be ready.
     is_ready: bool,
-    /// The warning that the run is open, which follows the ready event.
-    warning: Option<Note>,
     has_trained: bool,
     /// The load under which each shard's last step was done here.
     loads: BTreeMap<ShardId, u64>,
@@ -74,13 +71,7 @@ pub(super) struct Reporter {
 }
 
 impl Reporter {
-    pub(super) fn new(
-        sink: Box<dyn EventSink>,
-        spec: Spec,
-        me: NodeId,
-        name: String,
-        warning: Option<Note>,
-    ) -> Self {
+    pub(super) fn new(sink: Box<dyn EventSink>, spec: Spec, me: NodeId, name: String) -> Self {
         let mut names = Names::new(me, name);
         names.came(me);
         let plan = spec.run_plan();
@@ -97,7 +88,6 @@ impl Reporter {
             started: Instant::now(),
             rate: StepRate::start(),
             is_ready: false,
-            warning,
             has_trained: false,
             loads: BTreeMap::new(),
             own_steps: zeros.clone(),
@@ -135,9 +125,6 @@ impl Reporter {
         let name = self.names.of(self.me);
         for event in ready(&self.spec, peer, name, listen) {
             self.sink.on_event(&event);
-        }
-        if let Some(warning) = self.warning.take() {
-            self.note(warning);
         }
     }
 
@@ -455,8 +442,8 @@ impl Reporter {
             Notice::Corrected { chapter, against } => return self.corrected(chapter, against),
             Notice::Uncorrected { chapter } => {
                 return self.note(format!(
-                    "chapter {chapter} failed an audit, and the run cannot be repaired: start it \
-                     again with --secret, and give the secret only to people you trust"
+                    "chapter {chapter} failed an audit, and the run cannot be repaired: take \
+                     the faulty machine out with `ffp2p room remove`, and start the run again"
                 ));
             }
             Notice::Accused { by, chapter } => {

@@ -1,12 +1,8 @@
-//! Notes on the network: its events, and the warning that a run is open. The full search report is shown only if something went wrong.
+//! Notes on the network's events. The full search report is shown only if something went wrong.
 
-use ffp2p_net::{Event, Finding, MdnsReport, Report, Via};
+use ffp2p_net::{Event, Finding, MdnsReport, Refusal, Rejection, Report, Via};
 
-use crate::{
-    events::{Note, NoteKind, Topic},
-    node::sharing::manifest,
-    spec::Run,
-};
+use crate::events::{Note, Topic};
 
 /// Formats events and suppresses repeats.
 #[derive(Debug, Default)]
@@ -34,6 +30,12 @@ impl NetworkNotes {
                 format!("{address} is not reached: {why}; still trying")
             }
             Event::Refused { peer, reason } => format!("peer {peer} was refused: {reason}"),
+            // Strangers are usual, and their own terminals say what to do.
+            Event::KeptOut { at, why: Rejection::OtherRoom | Rejection::HungUp } => {
+                return Some(Note::detail(format!(
+                    "the machine at {at} is not in this room; `ffp2p room join` there takes the code that `ffp2p room code` prints here"
+                )));
+            }
             Event::KeptOut { at, why } => {
                 format!("the node at {at} and this one do not meet: {why}")
             }
@@ -82,6 +84,10 @@ fn is_offline(report: &Report) -> bool {
     report.listening.iter().all(|at| at.ip().is_loopback())
 }
 
+fn is_stranger(why: &Refusal) -> bool {
+    matches!(why, Refusal::Handshake(Rejection::OtherRoom | Rejection::HungUp))
+}
+
 /// Whether something may keep other machines from joining with a plain `ffp2p join`.
 fn has_fault(report: &Report) -> bool {
     let is_hidden = match report.mdns {
@@ -92,33 +98,11 @@ fn has_fault(report: &Report) -> bool {
     };
     is_hidden
         || !report.peers.is_empty()
-        || !report.refused.is_empty()
+        || report.refused.iter().any(|(_, why)| !is_stranger(why))
         || report
             .unreached
             .iter()
             .any(|peer| matches!(peer.via, Via::Mdns | Via::Peer) && !peer.has_left())
-}
-
-const OPEN_WITH_DATA: &str = "this run is open: anybody on this network can join it, and is given its data set; \
-    --secret locks it (--placement federated keeps data where they are)";
-const OPEN_WITHOUT_DATA: &str =
-    "this run is open: anybody on this network can join it; --secret locks it";
-
-/// The warning that a run is open to strangers; `None` if a secret or an allow list protects the run.
-pub(crate) fn warning(run: &Run, is_open: bool) -> Option<Note> {
-    if !is_open {
-        return None;
-    }
-
-    let (message, included) = if manifest(run).is_some() {
-        (OPEN_WITH_DATA, ", data included")
-    } else {
-        (OPEN_WITHOUT_DATA, "")
-    };
-    Some(Note::new(message).with_kind(NoteKind::Exposure).headline(
-        Topic::Sharing,
-        format!("with anybody on this network{included} (lock: --secret)"),
-    ))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! A sweep: a named list of runs that the machines of a room share out. Start with `member.rs`.
 //!
-//! On the network a sweep is one id, so requests, secrets and allow lists cover all its runs. `proto::sweep` decides.
+//! On the network a sweep is one id, so its requests cover all its runs. `proto::sweep` decides.
 //!
 //! Rule: a run of a sweep has the bytes that `train` gives, whoever has trained or resumed it.
 

@@ -9,7 +9,7 @@ use super::{
     saved::Saved,
     shelf::{Place, Shelf},
 };
-use crate::env::Env;
+use crate::{env::Env, store::Audience};
 
 /// Why this machine is in a sweep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,8 +39,7 @@ pub(crate) struct MemberOptions {
 impl MemberOptions {
     pub(super) fn shelf(&self, env: &Env, plan: &Arc<Plan>) -> Shelf {
         let asked = self.network.as_ref().filter(|_| self.purpose == Purpose::Ask);
-        let guards =
-            asked.map(|(network, _)| (network.secret.is_some(), network.allowed.is_some()));
-        Shelf::new(env, Arc::clone(plan), self.place.clone(), self.machine.id().key(), guards)
+        let audience = asked.map(|(network, _)| Audience::of(network));
+        Shelf::new(env, Arc::clone(plan), self.place.clone(), self.machine.id().key(), audience)
     }
 }

@@ -26,7 +26,7 @@ use crate::{
     },
     env::Env,
     store::{
-        Guard, StoreError,
+        Audience, StoreError,
         kept::{
             catalogue::{Entry, Role, Scope},
             helped::HelpedRuns,
@@ -112,18 +112,11 @@ impl Saved {
         replace_private(&self.0.join(RESULTS), &serde_json::to_vec(results)?)
     }
 
-    /// Records that the sweep has a secret or an allow list, and refuses to resume it without.
-    pub(crate) fn enforce_guards(
-        &self,
-        has_secret: bool,
-        has_allow_list: bool,
-    ) -> Result<(), StoreError> {
-        Guard::check_folder(&self.0, has_secret, has_allow_list)?;
-        for marker in Guard::markers(has_secret, has_allow_list) {
-            // A folder that cannot be written keeps no sweep to resume.
-            let file = self.0.join(marker);
-            drop(create_private_folder(&self.0).and_then(|()| replace_private(&file, b"")));
-        }
+    /// Records who gets the sweep, and refuses to share it more widely than before.
+    pub(crate) fn enforce(&self, audience: &Audience) -> Result<(), StoreError> {
+        audience.check(&self.0)?;
+        // A folder that cannot be written keeps no sweep to resume.
+        drop(audience.record(&self.0));
         Ok(())
     }
 

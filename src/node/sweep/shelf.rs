@@ -26,9 +26,9 @@ use crate::{
     env::Env,
     node::{lifecycle::archive::Content, sharing::Spool},
     store::{
-        Disk, Guard, Origin, StateDir, StoreError, StoreUser,
+        Audience, Disk, Origin, StateDir, StoreError, StoreUser,
         kept::catalogue::{Catalogue, Entry, Role, Scope},
-        read_blob,
+        read_blob, run_folder,
     },
 };
 
@@ -177,8 +177,8 @@ pub(super) struct Shelf {
     plan: Arc<Plan>,
     place: Place,
     machine: MachineKey,
-    /// Whether the user has given a secret and an allow list; `None` unless the user shares this sweep.
-    guards: Option<(bool, bool)>,
+    /// Who gets the runs; `None` unless the user shares this sweep.
+    audience: Option<Audience>,
     contents: Mutex<Contents>,
     /// Held while a store is open, because a process can open it only once.
     writing: Mutex<()>,
@@ -190,14 +190,14 @@ impl Shelf {
         plan: Arc<Plan>,
         place: Place,
         machine: MachineKey,
-        guards: Option<(bool, bool)>,
+        audience: Option<Audience>,
     ) -> Self {
         Self {
             env: env.clone(),
             plan,
             place,
             machine,
-            guards,
+            audience,
             contents: Mutex::default(),
             writing: Mutex::default(),
         }
@@ -213,12 +213,12 @@ impl Shelf {
         }
     }
 
-    /// Refuses to share a run without a secret or an allow list that it had before.
+    /// Refuses to share a run more widely than before.
     pub(super) fn check_guards(&self) -> Result<(), StoreError> {
-        let Some((has_secret, has_allow_list)) = self.guards else { return Ok(()) };
+        let Some(audience) = &self.audience else { return Ok(()) };
         for run in self.plan.numbers() {
             for store in self.folder(run).iter().flat_map(|folder| Disk::stores(folder)) {
-                Guard::check(&store, self.plan.run_id(run), has_secret, has_allow_list)?;
+                audience.check(&run_folder(&store, &self.plan.run_id(run).to_string()))?;
             }
         }
         Ok(())
@@ -324,8 +324,8 @@ impl Shelf {
         } else {
             Disk::open_in(&self.env, &folder, spec)?
         };
-        if let Some((has_secret, has_allow_list)) = self.guards {
-            Guard::enforce(&disk, has_secret, has_allow_list, false)?;
+        if let Some(audience) = &self.audience {
+            audience.enforce(&disk, false)?;
         }
         disk.replace(&set.checkpoints())?;
         if !is_foreign {

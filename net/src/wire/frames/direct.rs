@@ -12,7 +12,7 @@ use super::{invalid, read_array, read_bytes};
 use crate::wire::limits::MAX_MESSAGE;
 use crate::wire::node_id::Slot;
 
-pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/ffp2p/11/tell");
+pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/ffp2p/12/tell");
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Frame {
@@ -24,6 +24,12 @@ pub(crate) enum Frame {
         to: Slot,
         note: Note,
     },
+    /// The encoded [`Resources`](crate::Resources) of the sender's machine.
+    Resources(Bytes),
+    /// An encoded [`Renewal`](crate::room::record::Renewal) of the room's code. Passing it back confirms it.
+    NewCode(Bytes),
+    /// The receiver's machine is no longer a member of the room.
+    Removed,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +47,15 @@ impl Frame {
         let (from, to, note) = match self {
             Self::Ping => return buffer.push(0),
             Self::Pong => return buffer.push(1),
+            Self::Resources(bytes) => {
+                buffer.push(5);
+                return append_bytes(bytes, buffer);
+            }
+            Self::NewCode(bytes) => {
+                buffer.push(6);
+                return append_bytes(bytes, buffer);
+            }
+            Self::Removed => return buffer.push(7),
             Self::Note { from, to, note } => (from, to, note),
         };
         buffer.push(match note {
@@ -51,10 +66,7 @@ impl Frame {
         buffer.extend(from.0.to_be_bytes());
         buffer.extend(to.0.to_be_bytes());
         match note {
-            Note::Message(bytes) | Note::Broadcast(bytes) => {
-                buffer.extend((bytes.len() as u32).to_be_bytes());
-                buffer.extend_from_slice(bytes);
-            }
+            Note::Message(bytes) | Note::Broadcast(bytes) => append_bytes(bytes, buffer),
             Note::Relay(number) => buffer.extend(number.to_be_bytes()),
         }
     }
@@ -64,6 +76,9 @@ impl Frame {
             [0] => return Ok(Self::Ping),
             [1] => return Ok(Self::Pong),
             [tag @ 2..=4] => tag,
+            [5] => return Ok(Self::Resources(read_bytes(io, MAX_MESSAGE).await?)),
+            [6] => return Ok(Self::NewCode(read_bytes(io, MAX_MESSAGE).await?)),
+            [7] => return Ok(Self::Removed),
             [other] => return Err(invalid(format!("unknown frame {other}"))),
         };
 
@@ -76,6 +91,11 @@ impl Frame {
         };
         Ok(Self::Note { from, to, note })
     }
+}
+
+fn append_bytes(bytes: &[u8], buffer: &mut Vec<u8>) {
+    buffer.extend((bytes.len() as u32).to_be_bytes());
+    buffer.extend_from_slice(bytes);
 }
 
 #[cfg(test)]
@@ -102,6 +122,9 @@ mod tests {
             ("message", note(Note::Message(hello()))),
             ("broadcast", note(Note::Broadcast(hello()))),
             ("relay", note(Note::Relay(7))),
+            ("resources", Frame::Resources(hello())),
+            ("new-code", Frame::NewCode(hello())),
+            ("removed", Frame::Removed),
         ];
         for (_, frame) in &frames {
             let bytes = bytes_of(frame);
@@ -115,7 +138,7 @@ mod tests {
 
     #[tokio::test]
     async fn unknown_and_oversize_frames_are_refused() {
-        assert!(Frame::read(&mut &[5; 40][..]).await.is_err());
+        assert!(Frame::read(&mut &[8; 40][..]).await.is_err());
         let large = bytes_of(&note(Note::Message(vec![0; MAX_MESSAGE + 1].into())));
         assert!(Frame::read(&mut &large[..]).await.is_err());
     }

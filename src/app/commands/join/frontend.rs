@@ -2,25 +2,22 @@
 
 use std::sync::Arc;
 
-use ffp2p_proto::Hash;
-
 use super::{run_selection::choose, running::run_node};
 use crate::{
     app::{
         cli::{JoinArgs, NodeArgs},
         commands::shared::{
-            access::enforce_recorded_guards, backbone::require_backbones_of_run,
-            error::CommandError, event_sinks::event_sinks, run_notes::RunNotes, signals::Signals,
+            access::until_enter, backbone::require_backbones_of_run, error::CommandError,
+            event_sinks::event_sinks, run_notes::RunNotes, signals::Signals,
         },
         dashboard::Site,
-        view,
+        view::{self, keyboard},
     },
     env::Env,
     events::{Comparison, EventSink},
     job::session::{Cause, Frontend, NodeFacts, Recall, SessionError, Target},
     node::{Departure, Dismissal, Fits, Network, Node, NodeError},
     spec::Spec,
-    store::Disk,
     train::config::{RunConfig, run_inputs::recorded_data_path},
 };
 
@@ -74,7 +71,7 @@ impl Frontend for Terminal {
             let data = given.data.clone().or_else(|| recorded_data_path(Env::process(), spec));
             notes.judge_photos(&RunConfig { data, ..given.clone() }, run, node.threads);
             if selected.is_new && !node.has_moved {
-                notes.started(spec, selected.name.as_deref(), node.is_locked);
+                notes.started(spec, selected.name.as_deref(), node.has_secret);
                 notes.machine_limit(given, run);
             }
         }
@@ -101,14 +98,17 @@ impl Frontend for Terminal {
         require_backbones_of_run(spec, visitor)
     }
 
-    fn enforce_guards(
-        &self,
-        network: &mut Network,
-        run: Hash,
-        disk: &Disk,
-    ) -> Result<(), CommandError> {
-        let siblings = self.args.node.store.is_none() || self.args.leave_on_eof;
-        enforce_recorded_guards(network, run, disk, siblings)
+    fn offers_demonstration(&self) -> bool {
+        let JoinArgs { wait, leave_on_eof, stop_on_eof, ref run, ref node, .. } = self.args;
+        let is_plain = !(wait || leave_on_eof || stop_on_eof || node.output.json) && run.is_none();
+        is_plain && keyboard::is_attended()
+    }
+
+    async fn until_enter(&self, visitor: &Network) -> Result<(), CommandError> {
+        if self.args.leave_on_eof || self.args.stop_on_eof || !view::can_ask() {
+            return std::future::pending().await;
+        }
+        until_enter(visitor).await
     }
 
     async fn run_node(

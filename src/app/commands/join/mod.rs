@@ -4,6 +4,9 @@ mod frontend;
 mod run_selection;
 mod running;
 
+use std::time::Duration;
+
+use ffp2p_net::{Exit, Room};
 use ffp2p_proto::Config;
 pub(super) use running::{HAS_SIBLINGS, SIBLING};
 
@@ -17,7 +20,7 @@ use super::shared::{
     start_checks::{CheckedNode, check_nodes},
 };
 use crate::{
-    app::{awake::stay_awake_while_busy, cli::JoinArgs},
+    app::{awake::stay_awake_while_busy, cli::JoinArgs, view},
     env::Env,
     job::{
         Job,
@@ -27,6 +30,8 @@ use crate::{
     system::private_seed,
     train::{config::RunConfig, prepare::budget::Budget},
 };
+
+const ROOM_POLL: Duration = Duration::from_millis(500);
 
 pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
     let node = &args.node;
@@ -45,6 +50,7 @@ pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
     if args.stop_on_eof {
         signals.stop_on_eof();
     }
+    stop_on_exit(network.room.clone(), &signals);
     let site = node.output.site(false)?;
 
     let options = SessionOptions {
@@ -64,6 +70,26 @@ pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
     let session = Session::new(Env::process(), terminal, options, given, network, config)?;
     stay_awake_while_busy();
     session.run()
+}
+
+/// Ends the command once this machine is out of its room, because it then meets nobody. A service starts it again.
+fn stop_on_exit(room: Room, signals: &Signals) {
+    let stop = signals.stopper();
+    std::thread::spawn(move || {
+        let exit = loop {
+            match room.exit() {
+                Some(exit) => break exit,
+                None => std::thread::sleep(ROOM_POLL),
+            }
+        };
+        view::remark(match exit {
+            Exit::Removed => {
+                "a member has removed this machine from the room; `ffp2p room join` takes a new code"
+            }
+            Exit::Left => "this machine has left the room in which this command began",
+        });
+        stop();
+    });
 }
 
 /// Whether the node goes on from run to run, because nothing that was typed belongs to one run.

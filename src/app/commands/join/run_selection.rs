@@ -9,7 +9,7 @@ use crate::{
     app::{
         cli::{JoinArgs, NodeArgs},
         commands::shared::{
-            access::{Unlock, unlock, unlocking},
+            access::{offer_nearby_room, show_code, unlocking},
             error::CommandError,
         },
         view::{can_ask, line},
@@ -42,7 +42,7 @@ use crate::{
 /// Attempts that the user has at the prompt.
 const MAX_ANSWERS: usize = 5;
 
-/// If the run is locked, this prompts for its secret and stores it in `network`.
+/// A machine without members may first be asked for the code of a room that is there.
 pub(super) async fn choose(
     args: &JoinArgs,
     given: &RunConfig,
@@ -57,19 +57,19 @@ pub(super) async fn choose(
         && given.settings == SpecBuilder::default()
         && (given.init.is_none() || run.is_some());
 
+    if !is_plain && (run.is_some() || wait) {
+        let flag = if run.is_some() { "--run" } else { "--wait" };
+        let text = format!("{flag}: its settings come from the run; leave the other ones out");
+        return Err(CommandError::Usage(text));
+    }
+    run.as_deref().map_or(Ok(()), check_run)?;
+    if !(args.leave_on_eof || args.stop_on_eof) {
+        offer_nearby_room(network).await?;
+        show_code(&network.room, node.output.json)?;
+    }
+
     match run {
-        Some(_) if !is_plain => {
-            let text = "--run: its settings come from the run; leave the other ones out";
-            Err(CommandError::Usage(text.to_owned()))
-        }
-        Some(run) => {
-            check_run(run)?;
-            find_named(network, run).await
-        }
-        None if wait && !is_plain => {
-            let text = "--wait: its settings come from the run; leave the other ones out";
-            Err(CommandError::Usage(text.to_owned()))
-        }
+        Some(run) => find_named(network, run).await,
         None if wait => Ok(Target::Later(None)),
         None if new || !is_plain || given.data.is_some() => Ok(Target::Run(Choice::Flags)),
         None => discover_or_resume(network, node, sink).await,
@@ -81,7 +81,7 @@ async fn find_named(network: &mut ffp2p_net::Config, run: &str) -> Result<Target
     let env = Env::process();
     let found = unlocking(network, async |network: &mut ffp2p_net::Config| {
         match find_joinable(env, network, Some(run)).await {
-            // The locked machine may have nothing to do with this run.
+            // The machine of the other room may have nothing to do with this run.
             Err(locked @ JoinError::Locked { .. }) => {
                 find_offered(network, run).await?.ok_or(locked)
             }
@@ -110,50 +110,36 @@ async fn find_offered(
     Ok(offer.map(|offer| Target::Run(Choice::Offered(Box::new(offer)))))
 }
 
+/// Without such a run, the machine waits for one.
 fn resume_unfinished(
     mut runs: Vec<KeptRun>,
     is_interactive: bool,
     sink: &mut dyn EventSink,
-) -> Result<Choice, CommandError> {
+) -> Result<Target, CommandError> {
     let env = Env::process();
     let run = match runs.len() {
         0 | 1 => runs.pop(),
         _ if is_interactive => Some(prompt(runs, |run| kept_as_text(env, run))?),
         _ => return Err(several_unfinished(env, &runs).into()),
     };
+    let Some(run) = run else { return Ok(Target::Later(None)) };
 
-    let text = match run {
-        Some(_) => {
-            "no run was found here: resuming the unfinished one on this machine; `ffp2p join --new` starts \
-             the default run"
-        }
-        None => {
-            "no run was found here: starting the default one, on generated digits; others join it with \
-             `ffp2p join`"
-        }
-    };
+    let text = "no run was found here: resuming the unfinished one on this machine; `ffp2p join --wait` does not";
     note(sink, text);
-    Ok(run.map_or(Choice::Demonstration, |kept| Choice::on_disk(env, kept)))
+    Ok(Target::Run(Choice::on_disk(env, run)))
 }
 
 /// For a plain `join`: an invitation or a run on the network, or else an unfinished run on disk.
 async fn discover_or_resume(
-    network: &mut ffp2p_net::Config,
+    network: &ffp2p_net::Config,
     node: &NodeArgs,
     sink: &mut dyn EventSink,
 ) -> Result<Target, CommandError> {
     let env = Env::process();
     let mut around = discover_runs(env, network).await?;
     // It may have been heard just now, and turn out to have no run.
-    if around.awaits_a_peer() && around.locked.is_empty() {
+    if around.awaits_a_peer() {
         around = discover_runs(env, network).await?;
-    }
-    while around.is_empty() {
-        match unlock(network, &around.locked, "starts a run of your own")? {
-            Unlock::Typed => around = discover_runs(env, network).await?,
-            Unlock::Declined => return Ok(Target::Run(Choice::Flags)),
-            Unlock::NotAsked => break,
-        }
     }
 
     if let Some(invitation) = around.invitation(None)? {
@@ -168,26 +154,9 @@ async fn discover_or_resume(
         }
         Err(error) => return Err(error.into()),
     }
-    if !around.locked.is_empty() {
-        let text = format!(
-            "{}, or start one of your own with --new",
-            JoinError::locked(network, &around.locked)
-        );
-        return Err(CommandError::Usage(text));
-    }
 
     let kept = if node.store.is_none() { resumable_runs(env, network) } else { Vec::new() };
-    // Somebody means a run that cannot be joined now, and digits must not stand in for it.
-    if kept.is_empty()
-        && (around.has_visitors
-            || around.awaits_a_peer()
-            || around.mismatch.is_some()
-            || !around.runs.is_empty()
-            || !network.peers.is_empty())
-    {
-        return Ok(Target::Later(None));
-    }
-    resume_unfinished(kept, is_interactive, sink).map(Target::Run)
+    resume_unfinished(kept, is_interactive, sink)
 }
 
 async fn ask_user(

@@ -43,7 +43,11 @@ fn state(name: &str, path: &Path) -> Option<Kind> {
         "runs" => Some(Kind::Folder(owned_files::runs)),
         "sweeps" => Some(Kind::Folder(owned_files::sweeps)),
         "identity" => Some(Kind::File),
-        _ => (is_identity || is_pause_file(name, path) || is_record(name)).then_some(Kind::File),
+        _ => (is_identity
+            || ffp2p_net::is_room_file(name)
+            || is_pause_file(name, path)
+            || is_record(name))
+        .then_some(Kind::File),
     }
 }
 
@@ -83,7 +87,11 @@ fn locations(with_projects: bool) -> Vec<Location> {
         _ => None,
     };
     let mut all: Vec<(_, Layout, _)> = vec![
-        (folders::home_state().ok(), state, "runs with their models, and the identity"),
+        (
+            folders::home_state().ok(),
+            state,
+            "runs with their models, the identity and the room's code",
+        ),
         (
             folders::home_cache().ok(),
             owned_files::cache,

@@ -90,8 +90,8 @@ fn host(network: &NetworkArgs) -> Result<Host, CommandError> {
         return Err(CommandError::Usage(text.to_owned()));
     }
     let flags = network.to_flags();
-    let secret = network.secret()?;
     let visitor = network.visitor()?;
+    let secret = visitor.room.is_given().then(|| visitor.room.code()).transpose()?;
     Ok(Host { flags, secret, visitor, may_download })
 }
 

@@ -9,6 +9,7 @@ use crate::{
     app::{
         cli::PredictArgs,
         commands::shared::{
+            access::show_code,
             backbone::to_stderr,
             error::CommandError,
             signals::{self, Signals},
@@ -88,17 +89,14 @@ impl Sharing {
 
         let mut network = args.network.node()?;
         network.name = args.node_name.clone().unwrap_or(network.name);
-        // `status` and `stop` reach the job only through the network.
-        if let Some(allowed) = &mut network.allowed {
-            allowed.insert(network.machine.id());
-        }
+        show_code(&network.room, args.json)?;
         network.check().map_err(NodeError::from)?;
         let runtime = Online::start(env, &network)?;
 
         let exposure = if args.share_photos {
-            leaving_note("model and the downscaled photos", "", &network)
+            leaving_note("model and the downscaled photos", "")
         } else {
-            leaving_note("model and the texts", ", with any other columns that it reads", &network)
+            leaving_note("model and the texts", ", with any other columns that it reads")
         };
         let model = served.blob();
         let owner = Arc::new(

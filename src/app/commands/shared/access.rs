@@ -1,180 +1,75 @@
-//! Access control: the secret and the allow list.
+//! The room of a command: where its code comes from, when it is asked for, and when it is shown.
 //!
-//! Rule: a secret never appears on a command line, which other users can read. It comes from a prompt, a file or the
-//! environment.
+//! Rule: a code never appears on a command line, which other users can read, nor in an event, which is logged.
+//! It comes from a question, a file or the environment, and is shown only in a terminal.
 
 use std::{
+    collections::BTreeSet,
     fs,
     io::{self, Read as _},
     path::Path,
-    sync::atomic::{AtomicUsize, Ordering},
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
 };
 
 use console::Term;
-use ffp2p_net::{Allowed, Config, Secret};
+use ffp2p_net::{Config, Room, SECRET_VARIABLE};
+use parking_lot::Mutex;
 
 use super::error::CommandError;
 use crate::{
-    app::{child_process::SECRET_VARIABLE, cli::NetworkArgs, view::can_ask},
+    app::{
+        cli::NetworkArgs,
+        view::{
+            self, keyboard,
+            layout::{self, StatusLine},
+        },
+    },
     env::Env,
-    node::{JoinError, joining::network::is_restricted},
-    store::{Disk, Guard},
+    node::{
+        JoinError,
+        joining::error::other_room,
+        lifecycle::lookout::Lookout,
+        room::{has_members_nearby, other_rooms},
+    },
     text::shown_path,
 };
 
-/// The size limit of a secret file or an allow list.
+/// The size limit of a file with a secret.
 const MAX_FILE: u64 = 1 << 20;
 
-/// Attempts that the user has at typing the secret.
+/// Attempts that the user has at one question for a code.
 const MAX_TYPED: usize = 5;
 
-/// The secrets typed at this process's terminal. Only a typed secret is asked for again, so that no script waits.
-static TYPED: AtomicUsize = AtomicUsize::new(0);
+/// The addresses for which a question is not repeated. Beyond that, none is asked.
+const MAX_DECLINED: usize = 256;
 
-fn may_type_again() -> bool {
-    (1..MAX_TYPED).contains(&TYPED.load(Ordering::Relaxed))
-}
+/// Machines dial each other within a second of hearing each other.
+const FIRST_LOOK: Duration = Duration::from_millis(1_500);
+
+const POLL: Duration = Duration::from_millis(250);
+
+/// Whether `--secret` was typed at this terminal. A secret from a file is not asked for again, so that no script waits.
+static IS_TYPED: AtomicBool = AtomicBool::new(false);
+
+static DECLINED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 impl NetworkArgs {
-    /// Prompts if `--secret` names no file.
-    pub(crate) fn secret(&self) -> Result<Option<String>, CommandError> {
-        match &self.secret {
+    /// The room that the flags name. Nothing is created yet. It asks if `--secret` names no file.
+    pub(crate) fn room(&self) -> Result<Room, CommandError> {
+        let room = match &self.secret {
             Some(Some(file)) => {
-                let text = read("--secret", file)?;
-                Ok(text.lines().next().map(str::to_owned).or(Some(text)))
+                Room::with_code(read_secret(file)?.lines().next().unwrap_or_default())?
             }
-            Some(None) => match prompt("secret of the run: ")? {
-                Some(text) => Ok(Some(text)),
-                None => {
-                    let text = format!(
-                        "--secret: there is no terminal to type it at; write --secret=FILE, or set {SECRET_VARIABLE}"
-                    );
-                    Err(CommandError::Usage(text))
-                }
-            },
-            None => Ok(std::env::var(SECRET_VARIABLE).ok().filter(|text| !text.is_empty())),
-        }
-    }
-
-    /// Adds the secret and the list to a node's settings.
-    pub(crate) fn with_access(
-        &self,
-        secret: Option<&str>,
-        config: Config,
-    ) -> Result<Config, CommandError> {
-        let secret = secret.map(derive).transpose()?;
-        let allowed = self.allow.as_deref().map(read_allowed).transpose()?;
-        Ok(Config { secret, allowed, ..config })
+            Some(None) => ask_for_secret()?,
+            None => Room::default(),
+        };
+        room.check()?;
+        Ok(room)
     }
 }
 
-/// The outcome of prompting for a secret.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Unlock {
-    Typed,
-    /// The user pressed Enter alone.
-    Declined,
-    /// Nothing is locked, there is no terminal, or the secret cannot be typed again.
-    NotAsked,
-}
-
-/// Prompts for the secret of a locked run and stores it in `network`. `otherwise` describes an empty answer's effect.
-/// After a typed secret has failed, it asks again.
-pub(crate) fn unlock(
-    network: &mut Config,
-    locked: &[String],
-    otherwise: &str,
-) -> Result<Unlock, CommandError> {
-    let Some(at) = locked.first() else { return Ok(Unlock::NotAsked) };
-    if network.secret.is_some() && !may_type_again() {
-        return Ok(Unlock::NotAsked);
-    }
-
-    let question = match network.secret {
-        None => format!("(Enter alone {otherwise})\nthe run at {at} is locked; its secret: "),
-        Some(_) => {
-            format!("that is not the secret of the run at {at}; try again (Enter alone cancels): ")
-        }
-    };
-    Ok(match prompt(&question)? {
-        None => Unlock::NotAsked,
-        Some(text) if text.is_empty() && network.secret.is_some() => Unlock::NotAsked,
-        Some(text) if text.is_empty() => Unlock::Declined,
-        Some(text) => {
-            network.secret = Some(derive(&text)?);
-            Unlock::Typed
-        }
-    })
-}
-
-/// Searches again whenever the user types a secret for what is locked.
-pub(crate) async fn unlocking<T>(
-    network: &mut Config,
-    mut find: impl AsyncFnMut(&mut Config) -> Result<T, JoinError>,
-) -> Result<T, CommandError> {
-    loop {
-        let found = find(network).await;
-        match &found {
-            Err(JoinError::Locked { at, .. })
-                if unlock(network, at, "cancels")? == Unlock::Typed => {}
-            _ => return Ok(found?),
-        }
-    }
-}
-
-/// Asks for the secret of a kept run that had one. `siblings` also checks the adjacent stores.
-pub(crate) fn enforce_recorded_guards(
-    network: &mut Config,
-    run: ffp2p_proto::Hash,
-    disk: &Disk,
-    siblings: bool,
-) -> Result<(), CommandError> {
-    if network.secret.is_none() && Guard::Secret.recorded(disk, siblings).is_some() {
-        let typed = prompt("this run is locked; its secret: ")?.filter(|text| !text.is_empty());
-        network.secret = typed.as_deref().map(derive).transpose()?;
-    }
-    Ok(Guard::enforce(
-        disk,
-        network.secret.is_some(),
-        is_restricted(Env::process(), network, run),
-        siblings,
-    )?)
-}
-
-/// Asks again if a typed secret is too short.
-fn derive(text: &str) -> Result<Secret, CommandError> {
-    let mut derived = Secret::derive(text);
-    while let Err(error) = &derived
-        && may_type_again()
-        && let Some(text) = prompt(&format!("{error}\ntry again (Enter alone cancels): "))?
-        && !text.is_empty()
-    {
-        derived = Secret::derive(&text);
-    }
-    derived.map_err(|error| CommandError::Usage(error.to_string()))
-}
-
-/// Reads a line without echo; `None` without a terminal.
-fn prompt(question: &str) -> Result<Option<String>, CommandError> {
-    let terminal = Term::stderr();
-    if !(terminal.is_term() && can_ask()) {
-        return Ok(None);
-    }
-    TYPED.fetch_add(1, Ordering::Relaxed);
-    let typed = terminal.write_str(question).and_then(|()| terminal.read_secure_line());
-    match typed {
-        Ok(text) => Ok(Some(text)),
-        Err(error) if error.kind() == io::ErrorKind::Interrupted => Err(CommandError::Interrupted),
-        Err(error) => Err(CommandError::Failed(format!("no secret can be typed here: {error}"))),
-    }
-}
-
-fn read_allowed(path: &Path) -> Result<Allowed, CommandError> {
-    Allowed::parse(&read("--allow", path)?)
-        .map_err(|error| CommandError::Usage(format!("--allow {}: {error}", shown_path(path))))
-}
-
-fn read(flag: &str, path: &Path) -> Result<String, CommandError> {
+fn read_secret(path: &Path) -> Result<String, CommandError> {
     let mut text = String::new();
     let read =
         fs::File::open(path).and_then(|file| file.take(MAX_FILE + 1).read_to_string(&mut text));
@@ -183,5 +78,184 @@ fn read(flag: &str, path: &Path) -> Result<String, CommandError> {
         Ok(_) => return Ok(text),
         Err(error) => error.to_string(),
     };
-    Err(CommandError::Usage(format!("{flag} {}: {why}", shown_path(path))))
+    Err(CommandError::Usage(format!("--secret {}: {why}", shown_path(path))))
+}
+
+/// Reads a secret without echo, again if it is too short.
+fn ask_for_secret() -> Result<Room, CommandError> {
+    let terminal = Term::stderr();
+    if !(terminal.is_term() && view::can_ask()) {
+        return Err(CommandError::Usage(format!(
+            "--secret: there is no terminal to type it at; write --secret=FILE, or set {SECRET_VARIABLE}"
+        )));
+    }
+
+    IS_TYPED.store(true, Ordering::Relaxed);
+    let mut question = "secret of the room: ".to_owned();
+    let mut attempts = 0;
+    loop {
+        let typed = terminal.write_str(&question).and_then(|()| terminal.read_secure_line());
+        let typed = typed.map_err(|error| match error.kind() {
+            io::ErrorKind::Interrupted => CommandError::Interrupted,
+            _ => CommandError::Failed(format!("no secret can be typed here: {error}")),
+        })?;
+        attempts += 1;
+        match Room::with_code(&typed) {
+            Err(error) if !typed.is_empty() && attempts < MAX_TYPED => {
+                question = format!("{error}\ntry again (Enter alone cancels): ");
+            }
+            room => return Ok(room?),
+        }
+    }
+}
+
+/// Once a machine has met a member, other rooms are strangers'.
+fn may_ask(room: &Room) -> bool {
+    keyboard::is_attended()
+        && (!room.is_given() || IS_TYPED.load(Ordering::Relaxed))
+        && !room.has_members()
+}
+
+/// Asks for the code of the machines `at`. `otherwise` is the effect of an empty answer.
+///
+/// Returns whether this machine now has members: by that code, or because they have entered this room's meanwhile.
+async fn ask_for_code(
+    network: &Config,
+    at: &[String],
+    otherwise: &str,
+) -> Result<bool, CommandError> {
+    let room = &network.room;
+    let is_new = {
+        let declined = DECLINED.lock();
+        declined.len() < MAX_DECLINED && at.iter().any(|at| !declined.contains(at))
+    };
+    if !is_new || !may_ask(room) {
+        return Ok(false);
+    }
+
+    let _question = view::Question::begin();
+    let terminal = Term::stderr();
+    let say = |text: &str| drop(terminal.write_str(text));
+    say(&format!(
+        "{}. `ffp2p room` shows its code there.\nType the code to join it (Enter alone {otherwise}): ",
+        capitalised(&other_room(at))
+    ));
+    keyboard::discard_typed();
+
+    for attempt in 1..=MAX_TYPED {
+        let typed = tokio::select! {
+            typed = keyboard::next_line() => typed,
+            () = until_members(room) => {
+                say("\nNo code is needed: a machine has entered this room.\n");
+                return Ok(true);
+            }
+        };
+        if typed.trim().is_empty() {
+            break;
+        }
+
+        // A mistyped code must not become this machine's.
+        let why = match Room::in_memory(&typed) {
+            Ok(theirs) if has_members_nearby(Env::process(), network, theirs.clone()).await? => {
+                room.enter(&typed)?;
+                return Ok(true);
+            }
+            Ok(_) => "No other machine answers to that code".to_owned(),
+            Err(error) => capitalised(&error.to_string()),
+        };
+        say(&if attempt < MAX_TYPED {
+            format!("{why}. Try again (Enter alone {otherwise}): ")
+        } else {
+            format!("{why}. `ffp2p room join` takes another.\n")
+        });
+    }
+    DECLINED.lock().extend(at.iter().cloned());
+    Ok(false)
+}
+
+fn capitalised(text: &str) -> String {
+    let (first, rest) = text.split_at_checked(1).unwrap_or(("", text));
+    first.to_uppercase() + rest
+}
+
+async fn until_members(room: &Room) {
+    while !room.has_members() {
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+const STAYS_APART: &str = "keeps a room of your own";
+
+/// Lets the user of a machine without members enter a room that is there.
+pub(crate) async fn offer_nearby_room(visitor: &Config) -> Result<(), CommandError> {
+    if !may_ask(&visitor.room) {
+        return Ok(());
+    }
+
+    let lookout = Lookout::open(Env::process(), visitor).await?;
+    let nearby = tokio::time::timeout(FIRST_LOOK, async {
+        tokio::select! {
+            at = other_rooms(&lookout) => at,
+            () = until_members(&visitor.room) => Vec::new(),
+        }
+    });
+    let asked = ask_for_code(visitor, &nearby.await.unwrap_or_default(), STAYS_APART).await;
+    lookout.close().await;
+    asked.map(drop)
+}
+
+/// Asks for the code of each room that appears, until this machine has members. Returns when the user presses Enter
+/// without having been asked.
+pub(crate) async fn until_enter(visitor: &Config) -> Result<(), CommandError> {
+    keyboard::discard_typed();
+    let mut lookout = None;
+    loop {
+        if !may_ask(&visitor.room) {
+            lookout = None;
+        } else if lookout.is_none() {
+            lookout = Some(Lookout::open(Env::process(), visitor).await?);
+        }
+
+        let nearby = async {
+            match &lookout {
+                Some(lookout) => tokio::select! {
+                    at = other_rooms(lookout) => at,
+                    () = until_members(&visitor.room) => Vec::new(),
+                },
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            typed = keyboard::next_line() => if typed.is_empty() {
+                return Ok(());
+            },
+            at = nearby => {
+                ask_for_code(visitor, &at, STAYS_APART).await?;
+            }
+        }
+    }
+}
+
+/// Searches again if the user types the code of the machines that kept this one out.
+pub(crate) async fn unlocking<T>(
+    network: &mut Config,
+    mut find: impl AsyncFnMut(&mut Config) -> Result<T, JoinError>,
+) -> Result<T, CommandError> {
+    let found = find(network).await;
+    if let Err(JoinError::Locked { at, .. }) = &found
+        && ask_for_code(network, at, "cancels").await?
+    {
+        return Ok(find(network).await?);
+    }
+    Ok(found?)
+}
+
+/// Shows a person the code of a room that has no members yet.
+pub(crate) fn show_code(room: &Room, json: bool) -> Result<(), CommandError> {
+    if !json && layout::is_terminal() && !room.is_given() && !room.has_members() {
+        let _question = view::Question::begin();
+        let text = format!("{} is its code; each other machine asks for it once", room.code()?);
+        StatusLine::new("Room", text).print();
+    }
+    Ok(())
 }

@@ -164,6 +164,12 @@ impl CommandError {
     }
 }
 
+impl From<ffp2p_net::RoomError> for CommandError {
+    fn from(error: ffp2p_net::RoomError) -> Self {
+        JoinError::from(error).into()
+    }
+}
+
 impl From<JoinError> for CommandError {
     fn from(error: JoinError) -> Self {
         match error {

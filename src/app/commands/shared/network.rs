@@ -47,35 +47,32 @@ impl NetworkArgs {
     }
 
     pub(crate) fn node(&self) -> Result<Config, CommandError> {
-        self.settle(self.draft(self.secret()?.as_deref())?)
+        self.settle(self.draft()?)
     }
 
-    /// Adds the rendezvous folder and this machine's identity to a [draft](Self::draft). It creates them if need be.
+    /// Adds the rendezvous folder, this machine's identity and its room to a [draft](Self::draft). It creates them if need be.
     pub(crate) fn settle(&self, draft: Config) -> Result<Config, CommandError> {
-        Ok(Config { rendezvous: self.rendezvous()?, machine: machine_identity()?, ..draft })
+        let config =
+            Config { rendezvous: self.rendezvous()?, machine: machine_identity()?, ..draft };
+        config.room.open()?;
+        Ok(config)
     }
 
     /// The settings for which nothing is created.
-    pub(super) fn draft(&self, secret: Option<&str>) -> Result<Config, CommandError> {
+    pub(super) fn draft(&self) -> Result<Config, CommandError> {
         let at = self.listen()?;
-        self.with_access(
-            secret,
-            Config {
-                name: host_name(),
-                swarm: self.swarm.clone(),
-                run: None,
-                visits: false,
-                listen: if at.is_empty() {
-                    Listen::Everywhere(DEFAULT_PORT)
-                } else {
-                    Listen::At(at)
-                },
-                peers: self.peer.clone(),
-                mdns: !self.no_mdns,
-                remembered: None,
-                ..Config::default()
-            },
-        )
+        Ok(Config {
+            room: self.room()?,
+            name: host_name(),
+            swarm: self.swarm.clone(),
+            run: None,
+            visits: false,
+            listen: if at.is_empty() { Listen::Everywhere(DEFAULT_PORT) } else { Listen::At(at) },
+            peers: self.peer.clone(),
+            mdns: !self.no_mdns,
+            remembered: None,
+            ..Config::default()
+        })
     }
 }
 

@@ -94,10 +94,10 @@ impl RunNotes {
         }
     }
 
-    pub(crate) fn started(&mut self, spec: &Spec, name: Option<&str>, is_locked: bool) {
+    pub(crate) fn started(&mut self, spec: &Spec, name: Option<&str>, has_secret: bool) {
         let id = spec.run_id().short();
         let called = name.map_or_else(|| id.clone(), |name| format!("{name} ({id})"));
-        let unlock = if is_locked { " --secret" } else { "" };
+        let unlock = if has_secret { " --secret" } else { "" };
         let note = Note::new(format!("started run {called} on this machine"))
             .with_kind(NoteKind::Started)
             .headline(Topic::Invite, format!("run `ffp2p join{unlock}` on other machines"));

@@ -21,7 +21,6 @@ use crate::{
 
 /// The settings of a node whose flags have passed.
 pub(crate) struct CheckedNode {
-    pub(crate) secret: Option<String>,
     /// It still lacks what `NetworkArgs::settle` adds.
     pub(crate) network: Network,
     pub(crate) protocol: ffp2p_proto::Config,
@@ -43,13 +42,12 @@ pub(crate) fn check_nodes(
     check_job(job, &args.output, stores, args.network.rendezvous.as_deref())?;
     let protocol = protocol_config(&args.keep)?;
 
-    let secret = args.network.secret()?;
-    let network = args.network.draft(secret.as_deref())?;
+    let network = args.network.draft()?;
     network.check().map_err(NodeError::from)?;
     // The page and the node cannot share a port.
     let _page = bind_page(&args.output)?;
     network.check_listen().map_err(NodeError::from)?;
-    Ok(CheckedNode { secret, network, protocol })
+    Ok(CheckedNode { network, protocol })
 }
 
 /// A run creates the `rendezvous` folder before any of its files.

@@ -12,6 +12,7 @@ use std::{
 use ffp2p_files::output_file;
 
 use super::shared::{
+    access::show_code,
     checks::thread_count,
     dry_run,
     error::CommandError,
@@ -67,10 +68,11 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     let job = args.job(args.spec.clone().read()?);
     let signals = if args.output.dry_run { None } else { Some(Signals::listen()?) };
     let stores = Vec::from_iter((0..nodes).filter_map(|number| store_of(&args, number)));
-    let CheckedNode { secret, network, .. } = check_nodes(&job, &args, &stores)?;
+    let CheckedNode { network, .. } = check_nodes(&job, &args, &stores)?;
     let Some(signals) = signals else { return run_dry(&args, &job) };
 
     let network = args.network.settle(network)?;
+    show_code(&network.room, args.output.json)?;
     // Chosen once, so that a problem with it is reported once.
     args.network.rendezvous.clone_from(&network.rendezvous);
     let site = args.output.site(true)?;
@@ -88,7 +90,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
         args.output.out = Some(default_out(&spec, &mut *sink)?);
     }
     report_duration(env, &mut *sink, &run, Pool::default_threads(1));
-    if let Some(exposure) = exposure_note(&spec, &network) {
+    if let Some(exposure) = exposure_note(&spec) {
         note(&mut *sink, exposure);
     }
     if let Some(announced) = announcement {
@@ -119,7 +121,12 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     }
 
     let flags = node_flags(&given, &spec, is_apart);
-    let launch = Launch { args: &args, spec: flags, secret, prepared: notes.gauge().prepared() };
+    let launch = Launch {
+        args: &args,
+        spec: flags,
+        room: &network.room,
+        prepared: notes.gauge().prepared(),
+    };
     runtime.block_on(watch(&launch, nodes, &signals, Box::new(notes)))?;
     if let Some(site) = site
         && !args.output.json

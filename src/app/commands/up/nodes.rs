@@ -39,7 +39,7 @@ pub(super) struct Launch<'a> {
     pub(super) args: &'a NodeArgs,
     /// The flags that give the spec.
     pub(super) spec: Vec<String>,
-    pub(super) secret: Option<String>,
+    pub(super) room: &'a ffp2p_net::Room,
     pub(super) prepared: Prepared,
 }
 
@@ -132,7 +132,7 @@ pub(super) fn store_of(args: &NodeArgs, number: usize) -> Option<PathBuf> {
 }
 
 fn command(launch: &Launch<'_>, number: usize) -> Result<Command, CommandError> {
-    let Launch { args, spec, secret, prepared } = launch;
+    let Launch { args, spec, room, prepared } = launch;
     let mut command = child_process::command(&["join"]).map_err(cannot_start)?;
     command.args(["--new", "--json", "--exit-when-done", "--leave-on-eof"]);
     command.env(HAS_SIBLINGS, "1");
@@ -160,8 +160,9 @@ fn command(launch: &Launch<'_>, number: usize) -> Result<Command, CommandError> 
         }
         command.arg("--listen").arg(at.to_string());
     }
-    if let Some(secret) = secret {
-        command.env(SECRET_VARIABLE, secret);
+    // Other users can read a command line.
+    if room.is_given() || !room.is_remembered() {
+        command.env(SECRET_VARIABLE, room.code()?);
     }
 
     if let Some(store) = store_of(args, number) {

@@ -17,7 +17,7 @@ mod uploads;
 
 use std::ffi::OsString;
 
-use ffp2p_net::Secret;
+use ffp2p_net::Room;
 
 use crate::node::Network;
 pub(crate) use error::PageError;
@@ -38,8 +38,8 @@ pub(crate) struct Host {
 impl Host {
     /// The network for looking around, with another secret than the environment's if one is given.
     fn with_secret(&self, secret: Option<&str>) -> Result<Network, PageError> {
-        let secret = secret.map(Secret::derive).transpose();
+        let secret = secret.map(Room::with_code).transpose();
         let secret = secret.map_err(|error| PageError::Usage(error.to_string()))?;
-        Ok(Network { secret: secret.or(self.visitor.secret.clone()), ..self.visitor.clone() })
+        Ok(Network { room: secret.unwrap_or(self.visitor.room.clone()), ..self.visitor.clone() })
     }
 }

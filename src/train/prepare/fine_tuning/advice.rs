@@ -90,37 +90,29 @@ fn baseline_quality(env: &Env, Run { spec, data, .. }: &Run) -> Option<(Quality,
 }
 
 /// Says who can get the photos; `None` unless a node serves any.
-pub(crate) fn exposure_note(spec: &Spec, network: &ffp2p_net::Config) -> Option<Note> {
+pub(crate) fn exposure_note(spec: &Spec) -> Option<Note> {
     let is_served = spec.form.is_fine_tuning() && spec.placement != Placement::Federated;
     let side = spec.form.height;
-    is_served.then(|| leaving_note("photos", &format!(", downscaled to {side} x {side}"), network))
+    is_served.then(|| leaving_note("photos", &format!(", downscaled to {side} x {side}")))
 }
 
 /// Says who can get the samples before other machines help with the features, whose resolution is known only after the reading.
-pub(crate) fn sharing_note(config: &RunConfig, network: &ffp2p_net::Config) -> Note {
+pub(crate) fn sharing_note(config: &RunConfig) -> Note {
     if config.has_table() {
-        return leaving_note("texts", " as token ids, which reveal them", network);
+        return leaving_note("texts", " as token ids, which reveal them");
     }
     let may_be_large = matches!(config.settings.features, Some(Features::File(_)));
     let usual = if may_be_large { MAX_PHOTO_SIDE } else { PHOTO_SIDE };
     let side = usual.max(config.settings.resolution.max(config.reading.image_size).unwrap_or(0));
-    leaving_note("photos", &format!(", downscaled to at most {side} x {side}"), network)
+    leaving_note("photos", &format!(", downscaled to at most {side} x {side}"))
 }
 
-pub(crate) fn leaving_note(samples: &str, form: &str, network: &ffp2p_net::Config) -> Note {
-    let leave = format!("the {samples} leave this machine{form}");
-    if network.secret.is_some() || network.allowed.is_some() {
-        return Note::new(format!("{leave}: the machines that this locked run admits get them"))
-            .headline(
-                Topic::Sharing,
-                format!("only with the machines of this locked run, {samples} included"),
-            );
-    }
-    let who = "any machine of this network can get them. To lock the run, stop it and add --secret";
-    Note::new(format!("{leave}: {who}")).headline(
-        Topic::Sharing,
-        format!("with anybody on this network, {samples} included (lock: --secret)"),
-    )
+pub(crate) fn leaving_note(samples: &str, form: &str) -> Note {
+    Note::new(format!("the {samples} leave this machine{form}: the machines of this room get them"))
+        .headline(
+            Topic::Sharing,
+            format!("only with the machines of this room, {samples} included"),
+        )
 }
 
 /// Suggests tuning after a quick model with this accuracy, if that leaves room and there are enough photos.

@@ -1,0 +1,534 @@
+//! The room: the machines that share one code. Every node is in one.
+//!
+//! All processes of a user follow the room's file, so a code is typed once, and a new one reaches them all.
+//!
+//! Rule: a process that has met a member never moves to another room, because it may hold that member's data.
+
+pub(crate) mod code;
+pub(crate) mod files;
+pub(crate) mod handover;
+pub(crate) mod record;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{fmt, io};
+
+use ffp2p_files::host::home_state;
+use ffp2p_proto::Hash;
+use parking_lot::Mutex;
+
+use self::code::{Code, MAX_CODE, MIN_CODE, random};
+use self::files::{MAX_MACHINES, Machines, RoomFile};
+use self::record::{MAX_REMOVED, Record, Renewal};
+use crate::access::machine::MachineId;
+
+/// The environment variable whose secret takes the place of the remembered code.
+pub const SECRET_VARIABLE: &str = "FFP2P_SECRET";
+
+/// Why a room cannot be entered.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RoomError {
+    /// The code is too short or too long.
+    #[error("a code or a secret has {MIN_CODE} to {MAX_CODE} characters, on one line")]
+    Length,
+    /// The room's file cannot be used.
+    #[error("{}: {why}; `ffp2p room join` or `ffp2p room leave` replaces it", path.display())]
+    Unreadable {
+        /// The file.
+        path: PathBuf,
+        /// The cause.
+        why: String,
+    },
+    /// The room's file cannot be written.
+    #[error("{}: {source}; set XDG_STATE_HOME to a folder that you can write to", path.display())]
+    NotStored {
+        /// The file.
+        path: PathBuf,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// The user has no folder for the room's file.
+    #[error("there is no home folder to keep the room's code in; set XDG_STATE_HOME")]
+    NoHome,
+    /// The system gives no random numbers.
+    #[error("no code can be generated: {0}")]
+    NoEntropy(String),
+}
+
+/// Why a process is no longer in its room.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Exit {
+    /// A member has removed this machine.
+    Removed,
+    /// The user has left the room, or entered another.
+    Left,
+}
+
+/// A process's place in a room. Clones share it.
+///
+/// The default is the room of [`SECRET_VARIABLE`], or else the one that this machine remembers, or else a new one.
+/// Nothing is read or created before the room is [opened](Self::open), which the first node does.
+#[derive(Clone)]
+pub struct Room(Arc<Inner>);
+
+struct Inner {
+    /// Holds the files. Without it, the room lasts as long as the process.
+    folder: Option<PathBuf>,
+    /// The code that was given in place of the remembered one.
+    given: Option<Code>,
+    reads_environment: bool,
+    /// Held while files are read or written, which the event loop must not wait for.
+    on_disk: Mutex<()>,
+    state: Mutex<Option<State>>,
+}
+
+#[derive(Clone)]
+struct State {
+    record: Record,
+    /// `None` if the record cannot be stored.
+    file: Option<RoomFile>,
+    /// The file's text when it was last read, so that an unchanged code is not derived again.
+    text: Option<String>,
+    is_given: bool,
+    machines: Machines,
+    /// Counts the changes of the key.
+    revision: u64,
+    /// The revision with which the process came to this room. Older connections belong to another.
+    entered_at: u64,
+    exit: Option<Exit>,
+}
+
+impl State {
+    fn set_record(&mut self, record: Record) {
+        self.revision += u64::from(record.code != self.record.code);
+        if record.removed != self.record.removed {
+            self.machines.retain(|machine, _| !record.removed.contains(machine));
+        }
+        self.record = record;
+    }
+
+    fn leave(&mut self, exit: Exit) {
+        self.revision += 1;
+        self.entered_at = self.revision;
+        self.exit = Some(exit);
+    }
+}
+
+/// What the network knows of its room at one moment.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Standing {
+    pub(crate) entered_at: u64,
+    pub(crate) removed: BTreeSet<MachineId>,
+}
+
+impl Default for Room {
+    fn default() -> Self {
+        Self::at(home_state().ok(), None, true)
+    }
+}
+
+impl fmt::Debug for Room {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Room")
+    }
+}
+
+impl Room {
+    fn at(folder: Option<PathBuf>, given: Option<Code>, reads_environment: bool) -> Self {
+        let (on_disk, state) = Default::default();
+        Self(Arc::new(Inner { folder, given, reads_environment, on_disk, state }))
+    }
+
+    /// The room of this code or secret. The machine does not remember it.
+    ///
+    /// # Errors
+    /// If it is too short or too long.
+    pub fn with_code(code: &str) -> Result<Self, RoomError> {
+        Ok(Self::at(home_state().ok(), Some(Code::new(code)?), false))
+    }
+
+    /// As [`Room::with_code`], but nothing of the room is ever read from the disk or written to it.
+    ///
+    /// # Errors
+    /// If the code is too short or too long.
+    pub fn in_memory(code: &str) -> Result<Self, RoomError> {
+        Ok(Self::at(None, Some(Code::new(code)?), false))
+    }
+
+    /// The room that is remembered in this folder, instead of the user's.
+    #[must_use]
+    pub fn in_folder(folder: &Path) -> Self {
+        Self::at(Some(folder.to_owned()), None, false)
+    }
+
+    /// A code that no room has.
+    ///
+    /// # Errors
+    /// If the system gives no random numbers.
+    pub fn new_code() -> Result<String, RoomError> {
+        Ok(Code::generate()?.text().to_owned())
+    }
+
+    /// Reads the room's file. A machine without a room gets a new one.
+    ///
+    /// # Errors
+    /// If the file is damaged, or the environment's secret is too short.
+    pub fn open(&self) -> Result<(), RoomError> {
+        self.opened().map(drop)
+    }
+
+    /// Refuses what [`Room::open`] would refuse, and creates nothing.
+    ///
+    /// # Errors
+    /// As for [`Room::open`].
+    pub fn check(&self) -> Result<(), RoomError> {
+        if self.given()?.is_none()
+            && let Some(folder) = &self.0.folder
+        {
+            RoomFile::remembered(folder).read()?;
+        }
+        Ok(())
+    }
+
+    fn given(&self) -> Result<Option<Code>, RoomError> {
+        match std::env::var(SECRET_VARIABLE) {
+            Ok(secret) if self.0.reads_environment && !secret.is_empty() => {
+                Code::new(&secret).map(Some)
+            }
+            _ => Ok(self.0.given.clone()),
+        }
+    }
+
+    fn opened(&self) -> Result<State, RoomError> {
+        if let Some(state) = self.0.state.lock().clone() {
+            return Ok(state);
+        }
+
+        let _on_disk = self.0.on_disk.lock();
+        let given = self.given()?;
+        let is_given = given.is_some();
+        let (record, file) = match given {
+            Some(code) => load_given(self.0.folder.as_deref(), code)?,
+            None => load_remembered(self.0.folder.as_deref())?,
+        };
+        let machines = file.as_ref().map(RoomFile::machines).unwrap_or_default();
+        let is_stored = file.as_ref().is_some_and(|file| matches!(file.text(), Ok(Some(_))));
+        let text = is_stored.then(|| record.to_text());
+        let state = State {
+            record,
+            file,
+            text,
+            is_given,
+            machines,
+            revision: 0,
+            entered_at: 0,
+            exit: None,
+        };
+        Ok(self.0.state.lock().get_or_insert(state).clone())
+    }
+
+    /// Reads the state of a room that is open.
+    fn read<T>(&self, read: impl FnOnce(&State) -> T) -> Option<T> {
+        self.0.state.lock().as_ref().map(read)
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> Option<T> {
+        self.0.state.lock().as_mut().map(change)
+    }
+
+    /// The code that lets another machine in. Show it only to a person.
+    ///
+    /// # Errors
+    /// As for [`Room::open`].
+    pub fn code(&self) -> Result<String, RoomError> {
+        Ok(self.opened()?.record.code.text().to_owned())
+    }
+
+    /// Whether a flag, the environment or the program has given the code.
+    #[must_use]
+    pub fn is_given(&self) -> bool {
+        self.opened().is_ok_and(|state| state.is_given)
+    }
+
+    /// Whether other processes of this user come to this room without being given its code.
+    #[must_use]
+    pub fn is_remembered(&self) -> bool {
+        self.opened().is_ok_and(|state| state.file.as_ref().is_some_and(RoomFile::is_remembered))
+    }
+
+    /// The other machines that were met in this room, with their names.
+    #[must_use]
+    pub fn machines(&self) -> Vec<(MachineId, String)> {
+        self.opened().map(|state| state.machines.into_iter().collect()).unwrap_or_default()
+    }
+
+    /// Whether another machine was met in this room. Until then, the code may be mistyped, or the room not the one meant.
+    #[must_use]
+    pub fn has_members(&self) -> bool {
+        self.opened()
+            .is_ok_and(|state| !state.machines.is_empty() || !state.record.removed.is_empty())
+    }
+
+    /// Why this process meets nobody any more.
+    #[must_use]
+    pub fn exit(&self) -> Option<Exit> {
+        self.read(|state| state.exit).flatten()
+    }
+
+    /// The values under which this machine may have recorded the room, the lasting one first. They are as secret as the code.
+    pub(crate) fn ids(&self) -> Vec<Hash> {
+        let Ok(State { record, .. }) = self.opened() else { return Vec::new() };
+        [record.id, record.code.key()].into_iter().chain(record.former).collect()
+    }
+
+    /// What a marker of this room on this machine may say, the lasting form first. It reveals no code.
+    #[must_use]
+    pub fn marks(&self) -> Vec<Hash> {
+        self.ids().iter().map(|id| Hash::of(&[b"ffp2p-r1", &id.0[..]].concat())).collect()
+    }
+
+    /// Whether both are clones of one.
+    #[must_use]
+    pub fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
+    /// Moves to the room of this code, and remembers it unless the present one was given.
+    ///
+    /// # Errors
+    /// If the code is too short or too long, or cannot be stored.
+    pub fn enter(&self, code: &str) -> Result<(), RoomError> {
+        let code = Code::new(code)?;
+        let state = self.opened()?;
+        match (&self.0.folder, state.is_given) {
+            (Some(folder), false) if state.file.is_some() => {
+                remember_in(folder, code)?;
+                self.follow_file();
+            }
+            (folder, is_given) => {
+                let _on_disk = self.0.on_disk.lock();
+                let (record, file) = load_given(folder.as_deref().filter(|_| is_given), code)?;
+                self.change(|state| {
+                    state.set_record(record);
+                    state.entered_at = state.revision;
+                    (state.file, state.text) = (file, None);
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes the room of this code the one that the user's machine remembers.
+    ///
+    /// # Errors
+    /// If the code is too short or too long, or cannot be stored.
+    pub fn remember(code: &str) -> Result<(), RoomError> {
+        remember_in(&home_state().map_err(|_| RoomError::NoHome)?, Code::new(code)?)
+    }
+
+    /// Forgets the room that the user's machine remembers. Returns whether there was one.
+    ///
+    /// # Errors
+    /// If its file cannot be removed.
+    pub fn forget() -> Result<bool, RoomError> {
+        RoomFile::remembered(&home_state().map_err(|_| RoomError::NoHome)?).remove()
+    }
+
+    /// Gives the room a new code, which the nodes of this process hand to all their peers but the `removed` ones.
+    /// The `present` machines have the old code, so they are members even if they were removed before.
+    ///
+    /// # Errors
+    /// If the new code cannot be stored. The old one then stays.
+    pub fn renew(&self, removed: &[MachineId], present: &[MachineId]) -> Result<(), RoomError> {
+        let State { record, file, .. } = self.opened()?;
+        let earlier = record.removed.iter().filter(|machine| !present.contains(machine));
+        let removed = removed.iter().chain(earlier).copied().take(MAX_REMOVED).collect();
+        let renewed = record.renewed(Code::generate()?, removed);
+
+        let _on_disk = self.0.on_disk.lock();
+        if let Some(file) = &file {
+            file.replace(&renewed)?;
+        }
+        self.change(|state| state.set_record(renewed));
+        self.save_machines();
+        Ok(())
+    }
+
+    /// The Noise prologue, and the revision that it belongs to. `None` once the process has left the room.
+    pub(crate) fn key(&self) -> Option<(Hash, u64)> {
+        self.read(|state| state.exit.is_none().then(|| (state.record.code.key(), state.revision)))?
+    }
+
+    pub(crate) fn revision(&self) -> u64 {
+        self.read(|state| state.revision).unwrap_or(0)
+    }
+
+    pub(crate) fn standing(&self) -> Standing {
+        let standing = |state: &State| Standing {
+            entered_at: state.entered_at,
+            removed: state.record.removed.clone(),
+        };
+        self.read(standing).unwrap_or_default()
+    }
+
+    pub(crate) fn renewal(&self) -> Option<Renewal> {
+        self.read(|state| state.record.renewal())
+    }
+
+    /// Whether this is the present code.
+    pub(crate) fn has_code(&self, code: &str) -> bool {
+        self.read(|state| state.record.code.text() == code).unwrap_or(false)
+    }
+
+    /// Takes a member's new code, if it replaces the present one. It blocks.
+    pub(crate) fn adopt(&self, Renewal { code, former, removed }: Renewal) {
+        let _on_disk = self.0.on_disk.lock();
+        if self.has_code(&code) {
+            return;
+        }
+        let Ok(code) = Code::new(&code) else { return };
+
+        let adopted = self.change(|state| {
+            let yields = state.exit.is_none() && state.record.yields_to(&code, &former);
+            if yields {
+                let removed = removed.into_iter().map(MachineId).collect();
+                state.set_record(Record { code, id: state.record.id, former, removed });
+            }
+            state.file.clone().filter(|_| yields).zip(Some(state.record.clone()))
+        });
+        if let Some((file, record)) = adopted.flatten() {
+            if let Err(error) = file.replace(&record) {
+                tracing::warn!("the room's new code lasts only as long as this process: {error}");
+            }
+            self.save_machines();
+        }
+    }
+
+    /// Learns that a member has removed this machine. The file stays, because other hosts may share it.
+    pub(crate) fn be_removed(&self) {
+        self.change(|state| state.leave(Exit::Removed));
+    }
+
+    /// Notes a member. Returns whether [`Room::save_met`] has something to save.
+    pub(crate) fn meet(&self, machine: MachineId, name: &str) -> bool {
+        let meet = |state: &mut State| {
+            let is_new =
+                !state.machines.contains_key(&machine) && state.machines.len() < MAX_MACHINES;
+            if is_new {
+                state.machines.insert(machine, name.to_owned());
+            }
+            is_new
+        };
+        self.change(meet).unwrap_or(false)
+    }
+
+    /// Adds the machines that this process has met to the list on disk. It blocks.
+    pub(crate) fn save_met(&self) {
+        let _on_disk = self.0.on_disk.lock();
+        self.save_machines();
+    }
+
+    fn save_machines(&self) {
+        let Some(State { file: Some(file), record, machines, exit: None, .. }) =
+            self.read(State::clone)
+        else {
+            return;
+        };
+        if !matches!(file.text(), Ok(Some(text)) if text.lines().next() == Some(record.code.text()))
+        {
+            return;
+        }
+
+        let mut all = file.machines();
+        all.retain(|machine, _| !record.removed.contains(machine));
+        all.extend(machines);
+        file.save_machines(&all);
+    }
+
+    /// Takes up what another process has written to the room's file. It blocks.
+    pub(crate) fn follow_file(&self) {
+        let _on_disk = self.0.on_disk.lock();
+        let Some(Some(file)) =
+            self.read(|state| state.file.clone().filter(|_| state.exit.is_none()))
+        else {
+            return;
+        };
+        // A file that cannot be read now says nothing about the room.
+        let Ok(text) = file.text() else { return };
+        if self.read(|state| state.text == text) == Some(true) {
+            return;
+        }
+        let Ok(stored) = text.as_deref().map(|text| file.parse(text)).transpose() else { return };
+
+        self.change(|state| {
+            state.text = text;
+            match stored {
+                Some(stored) if state.record.yields_to(&stored.code, &stored.former) => {
+                    state.set_record(stored);
+                }
+                Some(stored) if stored.id == state.record.id && !stored.former.is_empty() => {}
+                Some(stored) if state.record.knows(stored.code.key()) => {}
+                _ if state.is_given => state.file = None,
+                Some(stored) if stored.id == state.record.id && state.machines.is_empty() => {
+                    state.set_record(stored);
+                    state.entered_at = state.revision;
+                }
+                _ => state.leave(Exit::Left),
+            }
+        });
+    }
+}
+
+fn load_given(folder: Option<&Path>, code: Code) -> Result<(Record, Option<RoomFile>), RoomError> {
+    let key = code.key();
+    let file = folder.map(|folder| RoomFile::of_key(folder, key));
+    let stored = file.as_ref().map(RoomFile::read).transpose()?.flatten();
+    Ok((stored.unwrap_or_else(|| Record::new(code, key)), file))
+}
+
+fn load_remembered(folder: Option<&Path>) -> Result<(Record, Option<RoomFile>), RoomError> {
+    let file = folder.map(RoomFile::remembered);
+    if let Some(record) = file.as_ref().map(RoomFile::read).transpose()?.flatten() {
+        return Ok((record, file));
+    }
+
+    let record = Record::new(Code::generate()?, Hash(random()?));
+    let Some(file) = file else { return Ok((record, None)) };
+    match file.create(&record) {
+        Ok(()) => Ok((record, Some(file))),
+        // Another process of this user may have been faster.
+        Err(error) => match file.read() {
+            Ok(Some(theirs)) => Ok((theirs, Some(file))),
+            Ok(None) | Err(_) => {
+                tracing::warn!(
+                    "the room's code cannot be stored, so it lasts for one command: {error}"
+                );
+                Ok((record, None))
+            }
+        },
+    }
+}
+
+fn remember_in(folder: &Path, code: Code) -> Result<(), RoomError> {
+    let file = RoomFile::remembered(folder);
+    // A damaged file is replaced.
+    let present = file.read().unwrap_or_default();
+    if present.as_ref().is_some_and(|record| record.knows(code.key())) {
+        return Ok(());
+    }
+
+    // What this machine has done alone belongs to no other room, so it comes along.
+    let lonely = present.filter(|record| file.machines().is_empty() && record.former.is_empty());
+    let id = match lonely {
+        Some(record) => record.id,
+        None => Hash(random()?),
+    };
+    let known = RoomFile::of_key(folder, code.key()).read()?;
+    file.replace(&Record { id, ..known.unwrap_or_else(|| Record::new(code, id)) })?;
+    file.forget_machines();
+    Ok(())
+}
