@@ -3,7 +3,7 @@
 //! Each duty owns its state and gets anything else as arguments.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use ffp2p_proto::Hash;
@@ -608,7 +608,11 @@ impl Duties {
             Some(peer) => {
                 let ips = self.dialer.ips_of(&peer);
                 self.dialer.set_aside(peer, Instant::now());
-                self.on_rejected(&[&ips[..], &[at.ip()]].concat(), at.to_string(), why);
+                // People know their machines by the IPv4 address.
+                let shown =
+                    std::iter::once(at.ip()).chain(ips.iter().copied()).find(IpAddr::is_ipv4);
+                let shown = SocketAddr::new(shown.unwrap_or(at.ip()), at.port());
+                self.on_rejected(&[&ips[..], &[at.ip()]].concat(), shown.to_string(), why);
             }
             // A `--peer` address: the dialer has already reported it.
             None => drop(self.search.refused(&[at.ip()], at.to_string(), &Refusal::Handshake(why))),

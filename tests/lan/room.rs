@@ -249,7 +249,7 @@ fn the_code_is_typed_once_from_nothing_to_the_exported_model() {
 
     let mut owner =
         start("owner", "join --threads=1 --data=digits:200+50 --layers=784,16 --epochs=3");
-    owner.wait_for("Type the code");
+    owner.wait_for("keeps your own room");
     owner.type_line("");
     let shown = owner.wait_for("is its code");
     let code = shown

@@ -67,9 +67,10 @@ impl SearchLog {
         }
 
         let known = ips.iter().find_map(|ip| self.refused.get(ip)).filter(|(_, old)| old == why);
-        // Prefer a dialed address, which includes the port.
+        // Prefer a dialed address, which includes the port, and then IPv4.
+        let rank = |at: &str| at.parse::<SocketAddr>().ok().map(|at| at.is_ipv4());
         let at = match known {
-            Some((old, _)) if old.len() > at.len() => old.clone(),
+            Some((old, _)) if rank(old) > rank(&at) => old.clone(),
             _ => at,
         };
         let is_new = known.is_none();

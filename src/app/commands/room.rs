@@ -27,7 +27,6 @@ use crate::{
             removal::{Removal, remove},
         },
     },
-    text::megabytes,
 };
 
 /// More than the longest code.
@@ -184,7 +183,11 @@ fn print_survey(Survey { members, outsiders, .. }: &Survey) {
             member.version.clone().unwrap_or_default(),
             member.state.in_words(),
             member.resources.cores.map(|cores| cores.to_string()).unwrap_or_default(),
-            member.resources.free_disk.map(megabytes).unwrap_or_default(),
+            member
+                .resources
+                .free_disk
+                .map(|bytes| format!("{:.1} GB", bytes as f64 / 1e9))
+                .unwrap_or_default(),
         ]);
     }
     print_table(&table);
@@ -194,7 +197,7 @@ fn print_survey(Survey { members, outsiders, .. }: &Survey) {
     }
     if !outsiders.is_empty() {
         print_note(&format!(
-            "{}, or a version before 0.9; `ffp2p room join` there takes this room's code",
+            "{}, or open and older than 0.9; `ffp2p room join` there takes this room's code",
             other_room(outsiders)
         ));
     }

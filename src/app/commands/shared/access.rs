@@ -7,6 +7,7 @@ use std::{
     collections::BTreeSet,
     fs,
     io::{self, Read as _},
+    net::{IpAddr, SocketAddr},
     path::Path,
     sync::atomic::{AtomicBool, Ordering},
     time::Duration,
@@ -41,8 +42,11 @@ const MAX_FILE: u64 = 1 << 20;
 /// Attempts that the user has at one question for a code.
 const MAX_TYPED: usize = 5;
 
-/// The addresses for which a question is not repeated. Beyond that, none is asked.
+/// The hosts about which a question is not repeated. Beyond that, none is asked.
 const MAX_DECLINED: usize = 256;
+
+/// The wait for the members to connect, after their code was entered.
+const MEETING: Duration = Duration::from_secs(5);
 
 /// Machines dial each other within a second of hearing each other.
 const FIRST_LOOK: Duration = Duration::from_millis(1_500);
@@ -52,7 +56,7 @@ const POLL: Duration = Duration::from_millis(250);
 /// Whether `--secret` was typed at this terminal. A secret from a file is not asked for again, so that no script waits.
 static IS_TYPED: AtomicBool = AtomicBool::new(false);
 
-static DECLINED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+static DECLINED: Mutex<BTreeSet<IpAddr>> = Mutex::new(BTreeSet::new());
 
 impl NetworkArgs {
     /// The room that the flags name. Nothing is created yet. It asks if `--secret` names no file.
@@ -125,11 +129,7 @@ async fn ask_for_code(
     otherwise: &str,
 ) -> Result<bool, CommandError> {
     let room = &network.room;
-    let is_new = {
-        let declined = DECLINED.lock();
-        declined.len() < MAX_DECLINED && at.iter().any(|at| !declined.contains(at))
-    };
-    if !is_new || !may_ask(room) {
+    if !may_ask(room) {
         return Ok(false);
     }
 
@@ -137,7 +137,7 @@ async fn ask_for_code(
     let terminal = Term::stderr();
     let say = |text: &str| drop(terminal.write_str(text));
     say(&format!(
-        "{}. `ffp2p room` shows its code there.\nType the code to join it (Enter alone {otherwise}): ",
+        "{}.\nType the code that it shows, or that `ffp2p room` shows there.\nCode (Enter alone {otherwise}): ",
         capitalised(&other_room(at))
     ));
     keyboard::discard_typed();
@@ -158,18 +158,19 @@ async fn ask_for_code(
         let why = match Room::in_memory(&typed) {
             Ok(theirs) if has_members_nearby(Env::process(), network, theirs.clone()).await? => {
                 room.enter(&typed)?;
+                // A search finds the members also if they take longer.
+                let _ = tokio::time::timeout(MEETING, until_members(room)).await;
                 return Ok(true);
             }
             Ok(_) => "No other machine answers to that code".to_owned(),
             Err(error) => capitalised(&error.to_string()),
         };
         say(&if attempt < MAX_TYPED {
-            format!("{why}. Try again (Enter alone {otherwise}): ")
+            format!("{why}.\nCode (Enter alone {otherwise}): ")
         } else {
             format!("{why}. `ffp2p room join` takes another.\n")
         });
     }
-    DECLINED.lock().extend(at.iter().cloned());
     Ok(false)
 }
 
@@ -184,7 +185,37 @@ async fn until_members(room: &Room) {
     }
 }
 
-const STAYS_APART: &str = "keeps a room of your own";
+fn host_of(at: &str) -> Option<IpAddr> {
+    at.parse().map(|at: SocketAddr| at.ip()).or_else(|_| at.parse()).ok()
+}
+
+/// Offers to enter the room of the machines `at`, unless the user has declined that before.
+async fn offer_room(
+    lookout: &Lookout,
+    visitor: &Config,
+    at: &[String],
+) -> Result<(), CommandError> {
+    let is_new = {
+        let declined = DECLINED.lock();
+        let mut hosts = at.iter().filter_map(|at| host_of(at));
+        declined.len() < MAX_DECLINED && hosts.any(|host| !declined.contains(&host))
+    };
+    if !is_new {
+        return Ok(());
+    }
+
+    // Both machines may be asking, so each shows its own code.
+    let otherwise = match visitor.room.is_given() {
+        true => "keeps your secret".to_owned(),
+        false => format!("keeps your own room, {}", visitor.room.code()?),
+    };
+    if !ask_for_code(visitor, at, &otherwise).await? {
+        // The check of a wrong code has looked like one more room.
+        let seen = lookout.net().report().await.map(|report| report.locked()).unwrap_or_default();
+        DECLINED.lock().extend(at.iter().chain(&seen).filter_map(|at| host_of(at)));
+    }
+    Ok(())
+}
 
 /// Lets the user of a machine without members enter a room that is there.
 pub(crate) async fn offer_nearby_room(visitor: &Config) -> Result<(), CommandError> {
@@ -199,41 +230,29 @@ pub(crate) async fn offer_nearby_room(visitor: &Config) -> Result<(), CommandErr
             () = until_members(&visitor.room) => Vec::new(),
         }
     });
-    let asked = ask_for_code(visitor, &nearby.await.unwrap_or_default(), STAYS_APART).await;
+    let asked = offer_room(&lookout, visitor, &nearby.await.unwrap_or_default()).await;
     lookout.close().await;
-    asked.map(drop)
+    asked
 }
 
 /// Asks for the code of each room that appears, until this machine has members. Returns when the user presses Enter
 /// without having been asked.
 pub(crate) async fn until_enter(visitor: &Config) -> Result<(), CommandError> {
     keyboard::discard_typed();
-    let mut lookout = None;
-    loop {
-        if !may_ask(&visitor.room) {
-            lookout = None;
-        } else if lookout.is_none() {
-            lookout = Some(Lookout::open(Env::process(), visitor).await?);
-        }
-
-        let nearby = async {
-            match &lookout {
-                Some(lookout) => tokio::select! {
-                    at = other_rooms(lookout) => at,
-                    () = until_members(&visitor.room) => Vec::new(),
-                },
-                None => std::future::pending().await,
-            }
-        };
-        tokio::select! {
-            typed = keyboard::next_line() => if typed.is_empty() {
-                return Ok(());
-            },
-            at = nearby => {
-                ask_for_code(visitor, &at, STAYS_APART).await?;
+    let enter = || async { while !keyboard::next_line().await.is_empty() {} };
+    if may_ask(&visitor.room) {
+        let lookout = Lookout::open(Env::process(), visitor).await?;
+        while !visitor.room.has_members() {
+            tokio::select! {
+                () = enter() => return Ok(()),
+                () = until_members(&visitor.room) => {}
+                at = other_rooms(&lookout) => offer_room(&lookout, visitor, &at).await?,
             }
         }
+        lookout.close().await;
     }
+    enter().await;
+    Ok(())
 }
 
 /// Searches again if the user types the code of the machines that kept this one out.
