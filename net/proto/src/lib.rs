@@ -51,7 +51,7 @@ pub use jobs::whole_chapters::WholeChapter;
 #[doc(hidden)]
 pub use known::checkpoints::fit_files::MAX_FIT_BYTES;
 #[doc(hidden)]
-pub use lifecycle::{delivery, phases, requests, seats, selection, sweep};
+pub use lifecycle::{delivery, phases, queue, requests, seats, selection, sweep};
 pub use message::{
     Audits, Batch, BatchRun, Change, Checkpoint, Correction, Heartbeat, Kept, Lease, MAX_LIST,
     Message, Role, Score, Span, Task,

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use ffp2p_proto::Hash;
-use ffp2p_proto::requests::{MAX_REQUESTS, Request, Requests};
+use ffp2p_proto::requests::{MAX_REQUESTS, Request, Requests, Status};
 use parking_lot::Mutex;
 
 use crate::access::machine::{Machine, MachineId, SIGNATURE};
+use crate::wire::greeting::is_node_name;
 
 const MAX_RUNS: usize = 128;
 const MAX_PINNED: usize = 48;
@@ -16,19 +17,26 @@ const DOMAIN: &[u8; 8] = b"ffp2p-r1";
 
 /// The flags of a record.
 const WITHDRAWN: u8 = 1;
+/// Only in the stored records of earlier versions.
 const HAS_LIST: u8 = 2;
+const DELIVERED: u8 = 4;
+const STOPPED: u8 = 8;
+const HAS_NAME: u8 = 16;
 
-/// A record is the machine, this body, and the signature.
+/// A record is the machine, this body, and the signature of whoever has set the status.
 fn body(request: &Request) -> Vec<u8> {
+    let (status, member) = match &request.status {
+        Status::Open => (0, &[][..]),
+        Status::StoppedBy(member) => (STOPPED, &member[..]),
+        Status::Delivered => (DELIVERED, &[][..]),
+        Status::Withdrawn => (WITHDRAWN, &[][..]),
+    };
     let mut bytes = request.stamp.to_be_bytes().to_vec();
-    let flags = if request.is_withdrawn { WITHDRAWN } else { 0 };
-    match &request.allowed {
-        None => bytes.push(flags),
-        Some(list) => {
-            bytes.push(flags | HAS_LIST);
-            bytes.extend((list.len() as u16).to_be_bytes());
-            bytes.extend(list.iter().flatten());
-        }
+    bytes.push(status | if request.name.is_some() { HAS_NAME } else { 0 });
+    bytes.extend(member);
+    if let Some(name) = &request.name {
+        bytes.extend((name.len() as u16).to_be_bytes());
+        bytes.extend(name.bytes());
     }
     bytes
 }
@@ -41,17 +49,47 @@ fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
     bytes.split_off(..N)?.try_into().ok()
 }
 
-fn take_record(bytes: &mut &[u8]) -> Option<(MachineId, Request)> {
+/// A count, and that many items of `size` bytes.
+fn take_counted<'a>(bytes: &mut &'a [u8], size: usize) -> Option<&'a [u8]> {
+    let count = usize::from(u16::from_be_bytes(take(bytes)?));
+    bytes.split_off(..count * size)
+}
+
+enum Record {
+    Request(MachineId, Request),
+    /// A request that an earlier version has stored with an allow list. It asks nothing of a room.
+    Restricted,
+}
+
+fn take_record(bytes: &mut &[u8]) -> Option<Record> {
     let machine = MachineId(take(bytes)?);
     let stamp = u64::from_be_bytes(take(bytes)?);
     let [flags] = take(bytes)?;
-    let mut allowed = None;
     if flags & HAS_LIST != 0 {
-        let count = u16::from_be_bytes(take(bytes)?);
-        allowed = Some((0..count).map(|_| take(bytes)).collect::<Option<_>>()?);
+        take_counted(bytes, size_of::<MachineId>())?;
+        take::<SIGNATURE>(bytes)?;
+        return Some(Record::Restricted);
+    }
+
+    let status = match flags & !HAS_NAME {
+        0 => Status::Open,
+        STOPPED => Status::StoppedBy(take(bytes)?),
+        DELIVERED => Status::Delivered,
+        WITHDRAWN => Status::Withdrawn,
+        _ => return None,
+    };
+    let mut name = None;
+    if flags & HAS_NAME != 0 {
+        let text = str::from_utf8(take_counted(bytes, 1)?).ok();
+        name = Some(text.filter(|text| is_node_name(text))?.to_owned());
     }
     let signature = take::<SIGNATURE>(bytes)?.to_vec();
-    Some((machine, Request { stamp, is_withdrawn: flags & WITHDRAWN != 0, allowed, signature }))
+    Some(Record::Request(machine, Request { stamp, status, name, signature }))
+}
+
+/// The records up to the first malformed one.
+fn records(mut bytes: &[u8]) -> impl Iterator<Item = Record> {
+    std::iter::from_fn(move || take_record(&mut bytes)).take(MAX_REQUESTS)
 }
 
 #[derive(Debug, Default)]
@@ -61,8 +99,6 @@ struct Table {
     order: VecDeque<Hash>,
     /// The latest first.
     pinned: VecDeque<Hash>,
-    /// Runs that admit whom another id admits, the latest first.
-    followers: VecDeque<(Hash, Hash)>,
     revision: u64,
 }
 
@@ -92,29 +128,47 @@ impl RunRequests {
         self.0.lock().runs.get(&run).cloned().unwrap_or_default()
     }
 
-    /// Asks for a run, or asks again after a withdrawal. Every node that helps will enforce `allowed`.
-    pub fn ask(&self, run: Hash, machine: &Machine, stamp: u64) {
+    /// Asks for a run, or asks again after it was stopped. `name` is that of the machine.
+    pub fn ask(&self, run: Hash, machine: &Machine, stamp: u64, name: &str) {
         let last = self.of(run).get(&machine.id().0).map_or(0, |last| last.stamp);
         let request = Request {
             stamp: stamp.max(last.saturating_add(1)),
-            is_withdrawn: false,
-            allowed: None,
-            signature: Vec::new(),
+            name: is_node_name(name).then(|| name.to_owned()),
+            ..Request::default()
         };
-        self.sign(run, machine, request);
+        self.sign(run, machine.id(), machine, request);
     }
 
     /// Withdraws the request of `machine`, if one is known.
     pub fn withdraw(&self, run: Hash, machine: &Machine) {
-        if let Some(request) = self.of(run).get(&machine.id().0) {
-            self.sign(run, machine, Request { is_withdrawn: true, ..request.clone() });
+        self.advance(run, machine.id(), machine, Status::Withdrawn);
+    }
+
+    /// Tells the helpers that `machine` has the finished model, if it has asked for the run.
+    pub fn confirm_delivery(&self, run: Hash, machine: &Machine) {
+        self.advance(run, machine.id(), machine, Status::Delivered);
+    }
+
+    /// Stops the run for all machines that have asked for it and lack its model.
+    pub fn stop(&self, run: Hash, machine: &Machine) {
+        self.withdraw(run, machine);
+        for requester in self.of(run).requesters() {
+            self.advance(run, MachineId(*requester), machine, Status::StoppedBy(machine.id().0));
         }
     }
 
-    fn sign(&self, run: Hash, machine: &Machine, request: Request) {
-        let signature = machine.sign(&statement(run, &request));
+    fn advance(&self, run: Hash, requester: MachineId, signer: &Machine, status: Status) {
+        if let Some(request) = self.of(run).get(&requester.0)
+            && request.status < status
+        {
+            self.sign(run, requester, signer, Request { status, ..request.clone() });
+        }
+    }
+
+    fn sign(&self, run: Hash, requester: MachineId, signer: &Machine, request: Request) {
+        let signature = signer.sign(&statement(run, &request));
         self.pin(run);
-        self.0.lock().insert(run, machine.id(), Request { signature, ..request });
+        self.0.lock().insert(run, requester, Request { signature, ..request });
     }
 
     /// See [`Requests::is_stopped`].
@@ -122,24 +176,12 @@ impl RunRequests {
         self.of(run).is_stopped()
     }
 
-    /// See [`Requests::admits`].
-    pub fn admits(&self, run: Hash, me: MachineId, peer: MachineId) -> bool {
-        let table = self.0.lock();
-        let leaders = table.followers.iter().filter(|(id, _)| *id == run).map(|(_, leader)| leader);
-        let mut requests = leaders.chain([&run]).filter_map(|id| table.runs.get(id));
-        requests.all(|requests| requests.admits(&me.0, &peer.0))
+    /// Whether an earlier version has stored these records with an allow list.
+    pub fn have_allow_list(bytes: &[u8]) -> bool {
+        records(bytes).any(|record| matches!(record, Record::Restricted))
     }
 
-    /// Binds `run` by the allow lists of `leader`, for as long as a node of this process is in both.
-    #[doc(hidden)]
-    pub fn follow(&self, run: Hash, leader: Hash) {
-        let mut table = self.0.lock();
-        table.followers.push_front((run, leader));
-        table.followers.truncate(MAX_PINNED);
-        table.revision += 1;
-    }
-
-    /// Keeps the records of this run, however many runs peers name, and passes them on to all that it admits.
+    /// Keeps the records of this run, however many runs peers name, and passes them on to all peers.
     pub fn pin(&self, run: Hash) {
         let mut table = self.0.lock();
         table.revision += u64::from(!table.pinned.contains(&run));
@@ -168,14 +210,18 @@ impl RunRequests {
     }
 
     /// Takes the news in untrusted records, up to the first with a false signature.
-    pub fn merge(&self, run: Hash, mut bytes: &[u8]) {
+    pub fn merge(&self, run: Hash, bytes: &[u8]) {
         let mut table = self.0.lock();
-        for (machine, request) in std::iter::from_fn(|| take_record(&mut bytes)).take(MAX_REQUESTS)
-        {
+        for record in records(bytes) {
+            let Record::Request(machine, request) = record else { continue };
             if table.runs.get(&run).is_some_and(|known| !known.is_news(&machine.0, &request)) {
                 continue;
             }
-            if !machine.has_signed(&statement(run, &request), &request.signature) {
+            let signer = match request.status {
+                Status::StoppedBy(member) => MachineId(member),
+                Status::Open | Status::Delivered | Status::Withdrawn => machine,
+            };
+            if !signer.has_signed(&statement(run, &request), &request.signature) {
                 return;
             }
             table.insert(run, machine, request);
@@ -188,7 +234,7 @@ mod tests {
     use super::*;
 
     const RUN: Hash = Hash([1; 32]);
-    /// Bytes of a record without an allow list.
+    /// Bytes of a record without a name.
     const RECORD: usize = 105;
 
     /// A machine's records after it has asked, withdrawn, and asked again.
@@ -197,7 +243,7 @@ mod tests {
         let own = RunRequests::default();
         [true, false, true].map(|asks| {
             if asks {
-                own.ask(run, &machine, 0, None)
+                own.ask(run, &machine, 0, "")
             } else {
                 own.withdraw(run, &machine)
             }
@@ -225,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_withdraws_the_request_of_another() {
+    fn a_changed_record_is_ignored() {
         let [asked, ..] = history(RUN);
         let mut forged = asked.clone();
         forged[40] = 1;
@@ -234,30 +280,31 @@ mod tests {
     }
 
     #[test]
-    fn an_allow_list_travels_with_its_request_and_cannot_be_changed() {
-        let owner = Machine::new();
-        let [helper, stranger] = [(); 2].map(|()| Machine::new().id());
-        let [own, theirs, fooled] = [(); 3].map(|()| RunRequests::default());
-        own.ask(RUN, &owner, 0, Some(&Allowed::parse(&helper.to_string()).unwrap()));
-        let mut record = own.to_bytes(RUN);
-        theirs.merge(RUN, &record);
-        assert!(theirs.admits(RUN, helper, owner.id()) && !theirs.admits(RUN, helper, stranger));
-        record[43..75].copy_from_slice(&stranger.0);
-        fooled.merge(RUN, &record);
-        assert!(fooled.to_bytes(RUN).is_empty());
+    fn a_stop_by_another_member_travels_and_the_starter_can_ask_again() {
+        let [laptop, member] = [(); 2].map(|()| Machine::new());
+        let [own, theirs] = [(); 2].map(|()| RunRequests::default());
+        own.ask(RUN, &laptop, 5, "laptop");
+        theirs.merge(RUN, &own.to_bytes(RUN));
+        assert_eq!(theirs.of(RUN).first().unwrap().name.as_deref(), Some("laptop"));
+        theirs.stop(RUN, &member);
+        own.merge(RUN, &theirs.to_bytes(RUN));
+        assert!(own.is_stopped(RUN));
+
+        own.ask(RUN, &laptop, 0, "laptop");
+        own.confirm_delivery(RUN, &laptop);
+        theirs.merge(RUN, &own.to_bytes(RUN));
+        assert!(!theirs.is_stopped(RUN) && theirs.of(RUN).is_delivered());
     }
 
     #[test]
-    fn a_run_that_follows_another_is_bound_by_its_list() {
-        let (owner, requests) = (Machine::new(), RunRequests::default());
-        let [helper, stranger] = [(); 2].map(|()| Machine::new().id());
-        requests.ask(RUN, &owner, 0, Some(&Allowed::parse(&helper.to_string()).unwrap()));
-        let team = Hash([2; 32]);
-        assert!(requests.admits(team, helper, stranger));
-        requests.follow(team, RUN);
-        assert!(
-            requests.admits(team, helper, owner.id()) && !requests.admits(team, helper, stranger)
-        );
+    fn a_stored_request_with_an_allow_list_is_recognised_and_asks_for_nothing() {
+        let listed = [&[7; 32 + 8][..], &[HAS_LIST, 0, 2], &[9; 2 * 32 + SIGNATURE]].concat();
+        let [asked, ..] = history(RUN);
+        let stored = [&listed[..], &asked].concat();
+        assert!(RunRequests::have_allow_list(&stored) && !RunRequests::have_allow_list(&asked));
+        let requests = RunRequests::default();
+        requests.merge(RUN, &stored);
+        assert_eq!(requests.to_bytes(RUN), asked);
     }
 
     #[test]

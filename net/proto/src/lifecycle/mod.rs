@@ -10,6 +10,8 @@ pub mod phases;
 #[cfg(test)]
 mod phases_tests;
 #[doc(hidden)]
+pub mod queue;
+#[doc(hidden)]
 pub mod requests;
 #[doc(hidden)]
 pub mod seats;

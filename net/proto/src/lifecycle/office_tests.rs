@@ -1,4 +1,4 @@
-//! Seeded days in an office: two users edit, abandon, restrict and stop runs, while helpers restart and clocks jump.
+//! Seeded days in an office: two users edit, abandon and stop runs, while helpers restart and clocks jump.
 //!
 //! Each machine decides from the requests that have reached it. The checks use what the users really did.
 
@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::phases::{Demand, Lifecycle, Phase, Seat, Sighting, Stage, Standing, View};
-use super::requests::{MachineKey, Request, Requests, next_stamp};
+use super::requests::{MachineKey, Request, Requests, Status, next_stamp};
 use super::seats::Crowd;
 use super::selection::{Facts, Liveness, Selection, select};
 use crate::sim::Rng;
@@ -23,8 +23,6 @@ fn key(machine: usize) -> MachineKey {
 
 struct Run {
     user: usize,
-    /// Without a list, all are admitted.
-    refused: Option<usize>,
     began: Time,
     work_left: u64,
     is_stopped: bool,
@@ -32,8 +30,8 @@ struct Run {
 
 struct Machine {
     lifecycle: Lifecycle,
-    /// A user's node.
-    attends: Option<usize>,
+    /// The runs of a user's nodes.
+    attends: BTreeSet<usize>,
     known: BTreeMap<usize, Arc<Requests>>,
     /// The runs on its disk. Only their requests survive a restart.
     stored: BTreeSet<usize>,
@@ -51,11 +49,11 @@ impl Machine {
         Arc::make_mut(self.known.entry(run).or_default()).insert(machine, request);
     }
 
-    fn run(&self) -> Option<usize> {
+    fn is_in(&self, run: usize) -> bool {
         let (Phase::Training(id) | Phase::Serving(id)) = self.lifecycle.phase() else {
-            return self.attends;
+            return self.attends.contains(&run);
         };
-        Some(id.0[0].into())
+        usize::from(id.0[0]) == run
     }
 }
 
@@ -64,14 +62,13 @@ struct Office {
     now: Time,
     machines: Vec<Machine>,
     runs: Vec<Run>,
-    refusals_by_helpers: usize,
 }
 
 impl Office {
     fn new(seed: u64) -> Self {
         let machine = |_| Machine {
             lifecycle: Lifecycle::for_all_day(Time(0)),
-            attends: None,
+            attends: BTreeSet::new(),
             known: BTreeMap::new(),
             stored: BTreeSet::new(),
             clock_offset: 0,
@@ -83,27 +80,25 @@ impl Office {
             now: Time(0),
             machines: (0..MACHINES).map(machine).collect(),
             runs: Vec::new(),
-            refusals_by_helpers: 0,
         }
     }
 
     /// The user ends any earlier node, and types the command again.
-    fn ask(&mut self, user: usize, refused: Option<usize>, work_left: u64) -> usize {
+    fn ask(&mut self, user: usize, work_left: u64) {
+        self.machines[user].attends.clear();
+        self.add(user, work_left);
+    }
+
+    /// The user types a command in a further terminal.
+    fn add(&mut self, user: usize, work_left: u64) {
         let run = self.runs.len();
-        self.runs.push(Run { user, refused, began: self.now, work_left, is_stopped: false });
+        self.runs.push(Run { user, began: self.now, work_left, is_stopped: false });
         let machine = &mut self.machines[user];
         let stamp = next_stamp(machine.last_stamp, self.now.0 + machine.clock_offset);
         machine.last_stamp = stamp;
-        let allowed = refused
-            .map(|refused| (0..MACHINES).filter(|other| *other != refused).map(key).collect());
-        machine.learn(
-            run,
-            key(user),
-            Request { stamp, is_withdrawn: false, allowed, signature: Vec::new() },
-        );
+        machine.learn(run, key(user), Request { stamp, ..Request::default() });
         machine.stored.insert(run);
-        machine.attends = Some(run);
-        run
+        machine.attends.insert(run);
     }
 
     fn latest_of(&self, user: usize) -> Option<usize> {
@@ -114,8 +109,8 @@ impl Office {
         let Some(run) = self.latest_of(user) else { return };
         let machine = &mut self.machines[user];
         let request = machine.requests(run).get(&key(user)).cloned().unwrap();
-        machine.learn(run, key(user), Request { is_withdrawn: true, ..request });
-        machine.attends = None;
+        machine.learn(run, key(user), Request { status: Status::Withdrawn, ..request });
+        machine.attends.remove(&run);
         self.runs[run].is_stopped = true;
     }
 
@@ -124,10 +119,9 @@ impl Office {
         let helper = USERS + self.rng.below((MACHINES - USERS) as u64) as usize;
         let work = 1 + self.rng.below(600);
         match self.rng.below(300) {
-            0..2 => _ = self.ask(user, None, work),
-            2 => _ = self.ask(user, Some(helper), work),
-            3 => _ = self.ask(user, Some(1 - user), work),
-            4..6 => self.machines[user].attends = None,
+            0..3 => self.ask(user, work),
+            3 => self.add(user, work),
+            4..6 => self.machines[user].attends.clear(),
             6 => self.stop(user),
             7..9 => self.machines[user].clock_offset = self.rng.below(7_200_000),
             9..12 => {
@@ -153,16 +147,11 @@ impl Office {
     fn serves(&self, holder: usize, peer: usize, run: usize) -> bool {
         [holder, peer].iter().all(|at| self.now >= self.machines[*at].cut_off_until)
             && self.machines[holder].stored.contains(&run)
-            && self.machines[holder].requests(run).admits(&key(holder), &key(peer))
     }
 
     fn exchange(&mut self, holder: usize, peer: usize) {
         for run in self.machines[holder].stored.clone() {
             let is_served = self.serves(holder, peer, run);
-            if self.runs[run].refused == Some(peer) {
-                assert!(!is_served, "machine {holder} serves run {run} to machine {peer}");
-                self.refusals_by_helpers += usize::from(holder >= USERS);
-            }
             for (machine, request) in
                 self.machines[holder].requests(run).iter().filter(|_| is_served)
             {
@@ -173,7 +162,7 @@ impl Office {
 
     fn members(&self, run: usize, seen_by: usize) -> Vec<usize> {
         let is_seen = |at: &usize| *at == seen_by || self.serves(*at, seen_by, run);
-        (0..MACHINES).filter(|at| self.machines[*at].run() == Some(run)).filter(is_seen).collect()
+        (0..MACHINES).filter(|at| self.machines[*at].is_in(run)).filter(is_seen).collect()
     }
 
     fn demand(&self, run: usize, seen_by: usize) -> Demand {
@@ -241,8 +230,9 @@ impl Office {
                 machine.lifecycle.succeeded(self.now);
             }
         }
-        for run in self.machines.iter().filter_map(Machine::run) {
-            self.runs[run].work_left = self.runs[run].work_left.saturating_sub(1);
+        for (at, run) in self.runs.iter_mut().enumerate() {
+            let workers = self.machines.iter().filter(|machine| machine.is_in(at)).count();
+            run.work_left = run.work_left.saturating_sub(workers as u64);
         }
     }
 
@@ -282,14 +272,13 @@ impl Office {
         for _ in 0..240 {
             self.tick();
         }
-        let count = |run| self.machines.iter().filter(|machine| machine.run() == Some(run)).count();
+        let count = |run| self.machines.iter().filter(|machine| machine.is_in(run)).count();
         (0..self.runs.len()).map(count).collect()
     }
 }
 
 #[test]
-fn an_export_gives_the_run_that_is_meant_and_no_refused_machine_is_served() {
-    let mut refusals = 0;
+fn an_export_gives_the_run_that_is_meant() {
     let mut exports_by_others = 0;
     for seed in 0..40 {
         let mut office = Office::new(seed);
@@ -303,16 +292,19 @@ fn an_export_gives_the_run_that_is_meant_and_no_refused_machine_is_served() {
             } else if let Some(taken) = taken {
                 let of_user =
                     found.iter().filter(|run| office.runs[**run].user == office.runs[taken].user);
-                assert_eq!(of_user.max(), Some(&taken), "seed {seed}: an abandoned run");
+                let is_attended = office.machines[office.runs[taken].user].attends.contains(&taken);
+                assert!(
+                    is_attended || of_user.max() == Some(&taken),
+                    "seed {seed}: an abandoned run"
+                );
                 exports_by_others += 1;
             }
         }
         for (members, run) in office.settle().into_iter().zip(&office.runs) {
             assert!(!run.is_stopped || members == 0, "seed {seed}: a stopped run is served");
         }
-        refusals += office.refusals_by_helpers;
     }
-    assert!(refusals > 1000 && exports_by_others > 1000, "{refusals}, {exports_by_others}");
+    assert!(exports_by_others > 1000, "{exports_by_others}");
 }
 
 #[test]
@@ -325,7 +317,7 @@ fn a_standing_request_whose_data_survive_is_finished() {
             office.tick();
         }
         for machine in &mut office.machines {
-            machine.attends = None;
+            machine.attends.clear();
         }
         for helper in USERS..MACHINES {
             office.restart(helper);
@@ -352,17 +344,50 @@ fn helpers_follow_an_edit_and_the_spare_ones_go_to_a_second_user() {
     for seed in 0..20 {
         let mut office = Office::new(seed);
         office.machines[0].clock_offset = 7_200_000;
-        office.ask(0, None, u64::MAX);
+        office.ask(0, u64::MAX);
         assert_eq!(office.settle(), [7]);
         office.machines[0].clock_offset = 0;
-        office.ask(0, None, u64::MAX);
+        office.ask(0, u64::MAX);
         assert_eq!(office.settle(), [0, 7]);
-        office.ask(1, None, u64::MAX);
+        office.ask(1, u64::MAX);
         let shares = office.settle();
         assert!(shares[1..].iter().all(|share| *share >= USEFUL_WORKERS.into()), "{shares:?}");
-        let places = |office: &Office| Vec::from_iter(office.machines.iter().map(Machine::run));
+        let places = |office: &Office| {
+            Vec::from_iter(office.machines.iter().map(|machine| machine.lifecycle.run()))
+        };
         let before = places(&office);
         office.settle();
         assert_eq!(places(&office), before, "seed {seed}");
+    }
+}
+
+#[test]
+fn one_users_jobs_get_the_helpers_in_the_order_of_their_start() {
+    for seed in 0..20 {
+        let mut office = Office::new(seed);
+        for _ in 0..3 {
+            office.add(0, u64::MAX);
+            for _ in 0..office.rng.below(100) {
+                office.tick();
+            }
+        }
+        // Only the helpers that a job cannot use go on to the next.
+        let full = usize::from(USEFUL_WORKERS);
+        let shares = office.settle();
+        assert!(shares[0] >= full && shares[1] >= full, "seed {seed}: {shares:?}");
+
+        // With two helpers, one job at a time has them.
+        for helper in USERS + 2..MACHINES {
+            office.machines[helper].cut_off_until = Time(u64::MAX);
+            office.restart(helper);
+            office.machines[helper].stored.clear();
+        }
+        assert_eq!(office.settle(), [3, 1, 1], "seed {seed}");
+        office.machines[0].attends.remove(&0);
+        assert_eq!(office.settle(), [0, 3, 1], "seed {seed}: its command has ended");
+        office.runs[1].work_left = 0;
+        assert_eq!(office.settle(), [0, 1, 3], "seed {seed}");
+        office.runs[2].work_left = 0;
+        assert_eq!(office.settle(), [2, 1, 1], "seed {seed}");
     }
 }

@@ -222,7 +222,7 @@ impl Lifecycle {
             }
             Phase::Training(id) => self.train(id, view, now),
             Phase::Serving(id) => self.serve(id, view, now),
-            Phase::ComputingFeatures(id) if view.sees(id) && !view.is_paused => {
+            Phase::ComputingFeatures(id) if !view.is_paused && self.has_turn(id, view, now) => {
                 self.last_seen = now
             }
             Phase::ComputingFeatures(id) | Phase::Paused(id) | Phase::Expecting(id) => {
@@ -257,9 +257,7 @@ impl Lifecycle {
     fn consider_moving(&mut self, id: Hash, view: &View, now: Time) {
         let open = view.runs.iter().filter(|run| self.rank(run, view, now).is_some());
         let delays = open.filter_map(|run| Some((self.delay_of_move(run, view, now)?, run)));
-        let best = delays.min_by_key(|(delay, run)| {
-            (*delay, view.is_superseded(run), run.demand.workers, run.id)
-        });
+        let best = delays.min_by_key(|(delay, run)| (*delay, view.precedence(run)));
         self.movable_since
             .take_if(|(_, workers)| best.is_none() || *workers != view.demand.workers);
 
@@ -335,9 +333,15 @@ impl Lifecycle {
     /// How long this machine waits before it leaves its unfinished run for `other`; `None` if it stays.
     fn delay_of_move(&self, other: &Sighting, view: &View, now: Time) -> Option<u64> {
         let own = &view.demand;
-        let is_newer = own.requests.is_superseded_by(&other.demand.requests);
-        if is_newer && !own.is_attended {
-            return matches!(other.stage, Stage::Unfinished | Stage::Complete).then_some(0);
+        let is_behind = own.claim().is_behind(other.demand.claim());
+        if own.claim().yields_to(other.demand.claim()) {
+            return (other.stage != Stage::Postponed).then_some(0);
+        }
+        if self.is_held_back(other, view, now) {
+            return None;
+        }
+        if is_behind && other.stage == Stage::SharingPhotos {
+            return Some(0);
         }
         let wants_it = !self.was_spare_in(other.id, now) && self.free_seats(other, now) > 0;
         if other.stage != Stage::Unfinished || !wants_it || view.is_abandoned(other) {
@@ -345,10 +349,10 @@ impl Lifecycle {
         }
 
         let seat = view.seat.filter(|seat| own.is_attended || !seat.is_keeper)?;
-        let (staying, wait_ms) = match (is_newer, seat.is_idle) {
+        let (staying, wait_ms) = match (is_behind, seat.is_idle) {
             (true, _) => (0, 0),
             (false, true) => (MIN_WORKERS, SPARE_MS),
-            (false, false) if own.is_divisible => {
+            (false, false) if own.is_divisible && !other.demand.claim().is_behind(own.claim()) => {
                 (own.workers.saturating_add(other.demand.workers).div_ceil(2), SPARE_MS)
             }
             (false, false) => (own.capacity(), SPARE_MS),
@@ -391,14 +395,8 @@ impl Lifecycle {
         let ranked = view.runs.iter().filter_map(|run| Some((self.rank(run, view, now)?, run)));
         let best = ranked.min_by_key(|(rank, run)| {
             let is_full = run.demand.room() == 0;
-            (
-                view.is_abandoned(run),
-                *rank,
-                is_full,
-                view.is_superseded(run),
-                run.demand.workers,
-                run.id,
-            )
+            let is_held_back = self.is_held_back(run, view, now);
+            (view.is_abandoned(run), is_held_back, *rank, is_full, view.precedence(run))
         });
         let Some((_, run)) = best else { return false };
         if !self.takes_seat(run, now) {
@@ -409,6 +407,21 @@ impl Lifecycle {
             self.phase = Phase::ComputingFeatures(run.id);
         }
         true
+    }
+
+    /// Whether a job that comes before this one can use this machine.
+    fn is_held_back(&self, run: &Sighting, view: &View, now: Time) -> bool {
+        view.ahead_of(&run.demand).any(|first| {
+            matches!(first.stage, Stage::Unfinished | Stage::SharingPhotos)
+                && first.demand.room() > 0
+                && self.has_seat(first, now)
+                && self.rank(first, view, now).is_some()
+        })
+    }
+
+    /// Whether a job is in sight, and none holds it back.
+    fn has_turn(&self, id: Hash, view: &View, now: Time) -> bool {
+        view.runs.iter().any(|run| run.id == id && !self.is_held_back(run, view, now))
     }
 
     /// The priority of a run, the lowest first; `None` if the run has nothing for this machine.

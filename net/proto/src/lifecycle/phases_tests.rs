@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::phases::{Demand, Lifecycle, Phase, Sighting, Stage, Standing, View};
+use super::requests::{Request, Requests};
 use super::seats::Crowd;
 use crate::sim::Rng;
 use crate::{Hash, NodeId, PieceLeases, Time};
@@ -235,4 +236,39 @@ fn a_helper_gives_up_a_lost_transfer_only_for_other_work() {
     assert_eq!(after(&mut helper, 0, &[], Standing::Unfinished), Phase::Fetching(FIRST));
     let other = [sighting(SECOND, Stage::Unfinished, 0)];
     assert_eq!(after(&mut helper, 1, &other, Standing::Unfinished), Phase::Fetching(SECOND));
+}
+
+/// A job that one machine has started at `stamp`, and whose command still runs.
+fn job(id: Hash, stage: Stage, stamp: u64) -> Sighting {
+    let mut requests = Requests::default();
+    requests.insert([0; 32], Request { stamp, ..Request::default() });
+    let demand = Demand { requests: requests.into(), is_attended: true, ..Demand::default() };
+    Sighting { demand, ..sighting(id, stage, 0) }
+}
+
+#[test]
+fn a_shared_prediction_has_its_place_in_the_order() {
+    for (stamp, expected) in [(1, Phase::ComputingFeatures(FIRST)), (9, Phase::Fetching(SECOND))] {
+        let jobs = [job(FIRST, Stage::SharingPhotos, stamp), job(SECOND, Stage::Unfinished, 5)];
+        let mut helper = Lifecycle::for_all_day(Time(0));
+        assert_eq!(after(&mut helper, 0, &jobs, Standing::Unfinished), expected);
+    }
+}
+
+#[test]
+fn a_sweep_shares_no_helpers_with_a_later_job_of_its_machine() {
+    for (stamp, stays) in [(1, true), (9, false)] {
+        let sweep = job(FIRST, Stage::Unfinished, stamp).demand;
+        let view = View {
+            runs: vec![job(SECOND, Stage::Unfinished, 5)],
+            demand: Demand { workers: 8, useful_workers: 64, is_divisible: true, ..sweep },
+            seat: Some(super::phases::Seat::default()),
+            ..View::default()
+        };
+        let mut helper = Lifecycle::for_all_day(Time(0));
+        helper.choose(FIRST, Stage::Unfinished, Time(0));
+        helper.succeeded(Time(0));
+        (0..60).for_each(|second| helper.observe(&view, Time(1000 * second)));
+        assert_eq!(helper.phase() == Phase::Training(FIRST), stays);
+    }
 }

@@ -1,18 +1,12 @@
-//! Which machines want a run, and whom they let into it. The network checks the signatures.
-//!
-//! An allow list is part of the signed request, not of the spec: in the spec, admitting one more machine would start
-//! another run.
+//! Which machines want a run, and which of them still lack its model. The network checks the signatures.
 //!
 //! Rule: the result does not depend on the order in which requests arrive. A machine's later request replaces its
-//! earlier one, and a withdrawal replaces the request that it names.
+//! earlier one, and a request's later status replaces its earlier one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Machines that have asked for one run.
 pub const MAX_REQUESTS: usize = 128;
-
-/// Entries in all allow lists of one run.
-pub const MAX_LISTED: usize = 12_000;
 
 /// The permanent public key of a machine.
 pub type MachineKey = [u8; 32];
@@ -22,20 +16,34 @@ pub fn next_stamp(last: u64, clock_ms: u64) -> u64 {
     clock_ms.max(last.saturating_add(2))
 }
 
+/// What has become of a request. It only moves down this list.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Status {
+    #[default]
+    Open,
+    /// Another member of the room has stopped the run.
+    StoppedBy(MachineKey),
+    /// The machine has the finished model.
+    Delivered,
+    /// The machine itself has given the run up.
+    Withdrawn,
+}
+
 /// One machine's request. The greater one holds.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Request {
     /// It grows with each request of that machine, for any run. Normally it is the time in ms since 1970.
     pub stamp: u64,
-    pub is_withdrawn: bool,
-    /// The machine's allow list. It still binds the run after a withdrawal.
-    pub allowed: Option<BTreeSet<MachineKey>>,
+    pub status: Status,
+    /// The machine's name, which others show after it has left.
+    pub name: Option<String>,
     pub signature: Vec<u8>,
 }
 
 impl Request {
-    fn listed(&self) -> usize {
-        self.allowed.as_ref().map_or(0, BTreeSet::len)
+    /// Whether the machine still wants the run to be trained, or its model to be served.
+    pub fn stands(&self) -> bool {
+        matches!(self.status, Status::Open | Status::Delivered)
     }
 }
 
@@ -43,8 +51,6 @@ impl Request {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Requests {
     by_machine: BTreeMap<MachineKey, Request>,
-    /// An allow list did not fit, so nobody can be admitted safely.
-    lacks_a_list: bool,
 }
 
 impl Requests {
@@ -61,21 +67,35 @@ impl Requests {
     }
 
     pub fn insert(&mut self, machine: MachineKey, request: Request) {
-        if !self.is_news(&machine, &request) {
-            return;
-        }
-        let others = self.by_machine.iter().filter(|(other, _)| **other != machine);
-        let listed: usize = others.clone().map(|(_, other)| other.listed()).sum();
-        if others.count() < MAX_REQUESTS && listed + request.listed() <= MAX_LISTED {
+        let has_room = self.by_machine.len() < MAX_REQUESTS || self.get(&machine).is_some();
+        if has_room && self.is_news(&machine, &request) {
             self.by_machine.insert(machine, request);
-        } else {
-            self.lacks_a_list |= request.allowed.is_some();
         }
+    }
+
+    fn standing(&self) -> impl Iterator<Item = (&MachineKey, &Request)> {
+        self.iter().filter(|(_, request)| request.stands())
     }
 
     /// The machines whose requests stand.
     pub fn requesters(&self) -> impl Iterator<Item = &MachineKey> {
-        self.iter().filter(|(_, request)| !request.is_withdrawn).map(|(machine, _)| machine)
+        self.standing().map(|(machine, _)| machine)
+    }
+
+    /// The earliest request that stands.
+    pub fn first(&self) -> Option<&Request> {
+        self.standing().map(|(_, request)| request).min_by_key(|request| request.stamp)
+    }
+
+    /// Whether a machine has the finished model, so that the run is complete.
+    pub fn is_delivered(&self) -> bool {
+        self.iter().any(|(_, request)| request.status == Status::Delivered)
+    }
+
+    /// Whether a machine lacks the model, and has not given it up. A stop by another member gives up nothing.
+    pub fn awaits_model(&self) -> bool {
+        self.iter()
+            .any(|(_, request)| matches!(request.status, Status::Open | Status::StoppedBy(_)))
     }
 
     /// Whether the run had requests, and all are withdrawn. A full table may lack one, so it never counts.
@@ -88,26 +108,15 @@ impl Requests {
         let has_moved_on = |(machine, own): (&MachineKey, &Request)| {
             other.get(machine).is_some_and(|later| later.stamp > own.stamp)
         };
-        self.iter().any(has_moved_on)
-            && self.iter().filter(|(_, request)| !request.is_withdrawn).all(has_moved_on)
+        self.iter().any(has_moved_on) && self.standing().all(has_moved_on)
     }
 
-    /// Whether another machine's allow list binds `me`.
-    pub fn binds(&self, me: &MachineKey) -> bool {
-        self.iter().any(|(machine, request)| machine != me && request.allowed.is_some())
-    }
-
-    /// Whether `me` may let `peer` take part in the run, or learn anything of it.
-    ///
-    /// A machine that has asked with a list follows that. Any other follows the lists of all that have asked.
-    pub fn admits(&self, me: &MachineKey, peer: &MachineKey) -> bool {
-        let allows = |(machine, request): (&MachineKey, &Request)| {
-            machine == peer || request.allowed.as_ref().is_none_or(|list| list.contains(peer))
+    /// Whether all machines that want this run, and at least one, had asked for the `other` before and still want it.
+    pub fn were_made_after(&self, other: &Self) -> bool {
+        let was_there = |(machine, own): (&MachineKey, &Request)| {
+            other.get(machine).is_some_and(|earlier| earlier.stands() && earlier.stamp < own.stamp)
         };
-        match self.get(me).filter(|own| own.allowed.is_some()) {
-            Some(own) => allows((me, own)),
-            None => me == peer || (!self.lacks_a_list && self.iter().all(allows)),
-        }
+        self.first().is_some() && self.standing().all(was_there)
     }
 }
 
@@ -115,37 +124,26 @@ impl Requests {
 mod tests {
     use super::*;
 
-    fn request(stamp: u64, allowed: Option<&[u8]>) -> Request {
-        let allowed = allowed.map(|list| list.iter().map(|byte| [*byte; 32]).collect());
-        Request { stamp, is_withdrawn: false, allowed, signature: Vec::new() }
-    }
+    const OWNER: MachineKey = [0; 32];
+    const STOPPED: Status = Status::StoppedBy([1; 32]);
 
-    fn admitted(requests: &Requests, me: u8) -> Vec<u8> {
-        (0..6).filter(|peer| requests.admits(&[me; 32], &[*peer; 32])).collect()
-    }
-
-    #[test]
-    fn a_helper_follows_all_lists_and_only_their_signers_change_them() {
-        let mut requests = Requests::default();
-        requests.insert([0; 32], request(1, Some(&[1, 2, 3])));
-        requests.insert([5; 32], request(9, None));
-        assert_eq!(admitted(&requests, 2), [0, 1, 2, 3]);
-        requests.insert([1; 32], request(1, Some(&[0, 2, 4])));
-        assert_eq!(admitted(&requests, 2), [0, 1, 2]);
-        assert_eq!(admitted(&requests, 0), [0, 1, 2, 3]);
-        requests.insert([0; 32], request(2, Some(&[1, 2, 4])));
-        requests.insert([0; 32], request(0, None));
-        assert_eq!(admitted(&requests, 2), [0, 1, 2, 4]);
+    /// Whether the run is stopped, and whether its model is awaited, in either order of arrival.
+    fn outcome(history: &[(u64, Status)]) -> (bool, bool) {
+        let [mut forwards, mut backwards] = [Requests::default(), Requests::default()];
+        let request = |&(stamp, status)| Request { stamp, status, ..Request::default() };
+        history.iter().for_each(|step| forwards.insert(OWNER, request(step)));
+        history.iter().rev().for_each(|step| backwards.insert(OWNER, request(step)));
+        assert_eq!(forwards, backwards);
+        (forwards.is_stopped(), forwards.awaits_model())
     }
 
     #[test]
-    fn a_list_that_does_not_fit_closes_the_run() {
-        let mut requests = Requests::default();
-        for byte in 0..MAX_REQUESTS as u8 {
-            requests.insert([byte; 32], request(1, None));
-        }
-        assert_eq!(admitted(&requests, 2).len(), 6);
-        requests.insert([255; 32], request(1, Some(&[2, 3])));
-        assert_eq!(admitted(&requests, 2), [2]);
+    fn any_member_stops_a_run_but_only_its_owner_releases_the_model() {
+        let asked = (1, Status::Open);
+        assert_eq!(outcome(&[asked]), (false, true));
+        assert_eq!(outcome(&[asked, (1, STOPPED)]), (true, true));
+        assert_eq!(outcome(&[asked, (1, Status::Delivered)]), (false, false));
+        assert_eq!(outcome(&[asked, (1, STOPPED), (1, Status::Withdrawn)]), (true, false));
+        assert_eq!(outcome(&[asked, (1, STOPPED), (3, Status::Open)]), (false, true));
     }
 }

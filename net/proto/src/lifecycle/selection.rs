@@ -68,6 +68,25 @@ pub fn select(runs: &[&Facts]) -> Selection {
     if has_rival { Selection::Ambiguous } else { Selection::One(*at) }
 }
 
+/// As [`select`], for a command that must not guess among other people's runs. Each run comes with its name.
+///
+/// A run that its machine has started again under the same name was corrected, and is no rival of the new one.
+pub fn select_without_guessing(runs: &[(Option<&str>, &Facts)]) -> Selection {
+    if runs.iter().any(|(_, run)| run.asked.is_some()) {
+        return select(&Vec::from_iter(runs.iter().map(|(_, run)| *run)));
+    }
+
+    let mut left = runs.iter().enumerate().filter(|(_, (name, run))| {
+        let namesakes = runs.iter().filter(|(other, _)| other == name).map(|(_, run)| *run);
+        !is_replaced(run, &Vec::from_iter(namesakes))
+    });
+    match (left.next(), left.next()) {
+        (Some((at, _)), None) => Selection::One(at),
+        _ if runs.is_empty() => Selection::Nothing,
+        _ => Selection::Ambiguous,
+    }
+}
+
 /// Whether the machines of `run` have gone on to one of the `others`.
 fn is_replaced(run: &Facts, others: &[&Facts]) -> bool {
     !(run.liveness == Liveness::Working && run.is_attended)
@@ -81,6 +100,7 @@ mod tests {
     use super::Liveness::{Complete, Stored, Working};
     use super::Selection::{Ambiguous, One};
     use super::*;
+    use crate::requests::Request;
 
     fn run(age_ms: RangeInclusive<u64>, liveness: Liveness) -> Facts {
         Facts {
@@ -101,6 +121,25 @@ mod tests {
         assert_eq!(select(&[&run(10..=11, Working), &old]), One(0));
         assert_eq!(select(&[&run(90..=91, Working), &run(10..=11, Complete)]), Ambiguous);
         assert_eq!(select(&[&old, &run(10..=3600, Complete)]), Ambiguous, "a clock is wrong");
+    }
+
+    #[test]
+    fn among_the_runs_of_others_only_a_correction_is_taken_without_asking() {
+        let started = |machine, stamp, liveness| {
+            let mut requests = Requests::default();
+            requests.insert([machine; 32], Request { stamp, ..Request::default() });
+            Facts { requests: requests.into(), ..run(100 - stamp..=100 - stamp, liveness) }
+        };
+        let staff = (Some("staff"), &started(0, 10, Stored));
+        let later = |name, machine| {
+            select_without_guessing(&[staff, (Some(name), &started(machine, 50, Working))])
+        };
+        assert_eq!(select_without_guessing(&[staff]), One(0));
+        assert_eq!(later("staff", 0), One(1));
+        assert_eq!([later("air", 0), later("air", 1), later("staff", 1)], [Ambiguous; 3]);
+
+        let own = Facts { asked: Some(5), ..run(90..=90, Stored) };
+        assert_eq!(select_without_guessing(&[staff, (None, &own)]), One(1));
     }
 
     #[test]

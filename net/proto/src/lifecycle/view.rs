@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::queue::Claim;
 use super::requests::Requests;
 use super::seats::{Crowd, is_surplus};
 use crate::{Hash, NodeId, Pace};
@@ -38,6 +39,10 @@ pub struct Demand {
 }
 
 impl Demand {
+    pub fn claim(&self) -> Claim<'_> {
+        Claim { requests: &self.requests, is_attended: self.is_attended }
+    }
+
     pub(super) fn capacity(&self) -> u16 {
         self.useful_workers.max(MIN_WORKERS)
     }
@@ -124,13 +129,25 @@ impl View {
         self.runs.iter().find(|run| matches!(run.stage, Stage::Reading | Stage::SharingPhotos))
     }
 
-    pub(super) fn is_superseded(&self, run: &Sighting) -> bool {
+    /// Whether the run's command has ended, and its machine has gone on to another job.
+    pub(super) fn is_abandoned(&self, run: &Sighting) -> bool {
         let real = self.runs.iter().filter(|other| other.stage != Stage::Demonstration);
         let mut all = real.map(|other| &other.demand).chain([&self.demand]);
-        all.any(|other| run.demand.requests.is_superseded_by(&other.requests))
+        all.any(|other| run.demand.claim().yields_to(other.claim()))
     }
 
-    pub(super) fn is_abandoned(&self, run: &Sighting) -> bool {
-        !run.demand.is_attended && self.is_superseded(run)
+    /// The unfinished jobs in sight that come before the one with this demand.
+    pub(super) fn ahead_of(&self, demand: &Demand) -> impl Iterator<Item = &Sighting> {
+        self.runs.iter().filter(|other| {
+            !matches!(other.stage, Stage::Demonstration | Stage::Complete)
+                && demand.claim().is_behind(other.demand.claim())
+        })
+    }
+
+    /// Among runs that need a machine equally, the lowest gets it: each machine's first job, and of those the one with
+    /// the fewest workers.
+    pub(super) fn precedence(&self, run: &Sighting) -> (usize, u16, u64, Hash) {
+        let Sighting { demand, id, .. } = run;
+        (self.ahead_of(demand).count(), demand.workers, demand.claim().start(), *id)
     }
 }
