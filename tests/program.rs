@@ -43,6 +43,7 @@ mod lan {
     mod doctor;
     mod invite;
     mod joining;
+    mod many_jobs;
     mod meeting;
     mod next_day;
     mod overnight;

@@ -301,3 +301,24 @@ pub(crate) struct PlannedSettings {
     /// Its expected time on this machine alone, or null.
     pub(crate) seconds: Option<f64>,
 }
+
+/// An unfinished job of the room.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct QueuedJob {
+    /// The id of its run or sweep; null for a prediction, and while its data are being read.
+    pub(crate) id: Option<String>,
+    /// Its name, or null.
+    pub(crate) name: Option<String>,
+    /// `run`, `sweep` or `prediction`.
+    pub(crate) kind: &'static str,
+    /// The name of the machine that started it, or null.
+    pub(crate) machine: Option<String>,
+    /// `preparing`, `running` or `waiting`. A job that waits for helpers still advances on its own machine, while its command runs.
+    pub(crate) state: &'static str,
+    /// The percentage that is done.
+    pub(crate) percent: u64,
+    /// The name or else the id of the job that it waits for, or null.
+    pub(crate) waits_for: Option<String>,
+    /// What it waits for and why, in English, or null.
+    pub(crate) reason: Option<String>,
+}

@@ -9,8 +9,8 @@ use super::{
     parts::{ConfusedPair, JobState},
     report_parts::{
         BatchCost, CachedData, ColumnImportance, DataStatus, DryRun, Finding, Interface, Met,
-        Multicast, NewcomerSpeed, PeerStatus, PhaseCost, PlannedSettings, Remedy, RunFacts,
-        ShardStatus, Stall, Trainer, Tried,
+        Multicast, NewcomerSpeed, PeerStatus, PhaseCost, PlannedSettings, QueuedJob, Remedy,
+        RunFacts, ShardStatus, Stall, Trainer, Tried,
     },
 };
 use crate::{
@@ -203,6 +203,24 @@ pub(crate) enum Report {
     Data(CachedData),
     /// Of `data rm`.
     Removed(CachedData),
+    /// Of `runs`: a job that waits for another.
+    Queued(QueuedJob),
+    /// Of `status`, if no job is running. The exit code is then 3.
+    Idle {
+        /// The names of the helpers that wait for a run.
+        idle_helpers: Vec<String>,
+        /// The jobs that helpers will return to, in their order.
+        jobs: Vec<QueuedJob>,
+        /// The ids of the latest runs that were stopped.
+        stopped_runs: Vec<String>,
+    },
+    /// Of `stop`, `runs rm` and `forget`: how many other machines have been told.
+    Reached {
+        /// The machines that answered.
+        reached: usize,
+        /// The machines that are off, or have another code or version.
+        missed: usize,
+    },
     /// Of `status`.
     Status {
         /// The run id.
@@ -225,7 +243,7 @@ pub(crate) enum Report {
         audits: Audits,
         /// The other members.
         peers: Vec<PeerStatus>,
-        /// Whether the run would go on without its oldest worker.
+        /// Whether the run would go on without the machine that started it.
         first_can_leave: bool,
         /// The names of the helpers that wait for a run.
         idle_helpers: Vec<String>,
@@ -233,6 +251,8 @@ pub(crate) enum Report {
         declined: BTreeMap<String, String>,
         /// The ids of the latest runs that were stopped.
         stopped_runs: Vec<String>,
+        /// The room's unfinished jobs, in their order.
+        jobs: Vec<QueuedJob>,
         /// Bottom first.
         shards: Vec<ShardStatus>,
         /// The earlier name of `shards`.

@@ -110,7 +110,7 @@ fn an_afternoon_in_a_classroom() {
     assert_eq!(starter.end(), 130);
 
     let starter = room.begin(2, &lessons[2], Some(sleeper));
-    assert_eq!(room.export(VISITOR, &["--wait"]), third);
+    assert_eq!(room.export(VISITOR, &["--wait", "--run=lesson2"]), third);
     // It wakes up alone in the stopped run, unless it was surplus there and leaves for that reason first.
     room.thaw(frozen);
     room.helpers[sleeper].wait_for("its leaving", |event| {
@@ -120,8 +120,9 @@ fn an_afternoon_in_a_classroom() {
     drop(starter);
 
     // The machine that asked for the first run gets its own.
-    for (number, meant) in [(VISITOR, &third), (sleeper, &third), (HELPERS, &first)] {
-        assert_eq!(room.export(number, &[]), *meant);
+    assert_eq!(room.export(HELPERS, &[]), first);
+    for number in [VISITOR, sleeper, HELPERS] {
+        assert_eq!(room.export(number, &["--run=lesson2"]), third);
         assert_eq!(room.export(number, &["--run=lesson0"]), first);
     }
     assert!(room.helpers.iter_mut().all(|helper| helper.child.try_wait().unwrap().is_none()));

@@ -1,5 +1,7 @@
 //! `ffp2p runs`: lists the runs on the network and on this disk.
 
+use ffp2p_proto::Hash;
+
 use super::{machine::remove_runs, shared::error::CommandError};
 use crate::{
     app::{
@@ -11,13 +13,16 @@ use crate::{
     },
     data::listed_names,
     env::Env,
-    events::reports::Report,
+    events::{report_parts::QueuedJob, reports::Report},
     node::{
+        FoundRun,
+        description::preparation::Preparation,
         joining::{
             discovery::{Discovery, LISTEN_TIME, add_details, invitation_as_json, locked_as_json},
             network::Online,
         },
         lifecycle::{
+            jobs::{jobs_in_order, wait_in_words},
             lookout::Lookout,
             offers::{PastRun, past_runs},
         },
@@ -42,7 +47,7 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
         return remove_runs(&state, ids, &args);
     }
     let mut runs = state.runs();
-    let mut rows = if args.kept { Vec::new() } else { list_live(&args)? };
+    let (mut rows, jobs) = if args.kept { Default::default() } else { list_live(&args)? };
     let unreadable = state.unreadable(&runs);
     let is_preparing = rows.iter().any(|row| row.id.is_none());
     if runs.is_empty() && !is_preparing && unreadable.is_empty() && !args.json {
@@ -86,6 +91,9 @@ pub(super) fn run(args: RunsArgs) -> Result<(), CommandError> {
 
     if is_table {
         run_table(rows).print();
+        for text in jobs.iter().filter_map(wait_in_words) {
+            line(&text);
+        }
     }
     if !args.json {
         list_sweeps(env);
@@ -108,8 +116,37 @@ fn list_sweeps(env: &Env) {
     }
 }
 
-/// Returns the rows for the table of a terminal, and prints whatever no table shows.
-fn list_live(args: &RunsArgs) -> Result<Vec<RunRow>, CommandError> {
+/// What the network shows of a job.
+enum Listed<'a> {
+    Run(&'a FoundRun),
+    Preparation(&'a Preparation),
+    Postponed,
+}
+
+/// The unfinished jobs in their order, and then the other runs.
+fn in_order<'a>(
+    jobs: &'a [QueuedJob],
+    runs: &'a [FoundRun],
+    preparing: &'a [Preparation],
+) -> Vec<(Option<&'a QueuedJob>, Listed<'a>)> {
+    let mut rest = Vec::from_iter(
+        runs.iter().map(Listed::Run).chain(preparing.iter().map(Listed::Preparation)),
+    );
+    let mut all = Vec::new();
+    for job in jobs {
+        let at = rest.iter().position(|listed| match listed {
+            Listed::Run(run) => job.id == Some(run.run_id().to_string()) && job.name == run.name(),
+            Listed::Preparation(new) => job.id.is_none() && job.name == new.name,
+            Listed::Postponed => false,
+        });
+        all.push((Some(job), at.map_or(Listed::Postponed, |at| rest.remove(at))));
+    }
+    all.extend(rest.into_iter().map(|listed| (None, listed)));
+    all
+}
+
+/// Returns the rows for the table of a terminal with the jobs in their order, and prints whatever no table shows.
+fn list_live(args: &RunsArgs) -> Result<(Vec<RunRow>, Vec<QueuedJob>), CommandError> {
     let env = Env::process();
     let network = args.network.visitor()?;
     let online = Online::start(env, &network)?;
@@ -120,29 +157,48 @@ fn list_live(args: &RunsArgs) -> Result<Vec<RunRow>, CommandError> {
     offered.retain(|past| {
         !past.holders.is_empty() && runs.iter().all(|run| run.id != past.network_id)
     });
+    let jobs = online.block_on(jobs_in_order(env, &lookout));
     online.block_on(add_details(env, &mut runs, &network));
     let solo = Catalogue::of(env).solo_jobs(None);
-    if runs.len() + solo.len() + locked.len() + preparing.len() + invitations.len() == 0
+    if jobs.len() + runs.len() + solo.len() + locked.len() + preparing.len() + invitations.len()
+        == 0
         && !args.json
     {
         line("no run is trained here now; start one with `ffp2p join`");
     }
 
-    let mut rows = Vec::new();
     let is_table = layout::is_wanted(args.json, args.verbose);
-    for run in runs {
-        if is_table && run.spec.as_ref().is_ok_and(Spec::is_trainable_here) {
-            rows.push(RunRow::from_live(&run));
-        } else {
-            line(&if args.json { run.as_json() } else { run.in_words() });
+    let mut rows = Vec::new();
+    for (job, listed) in in_order(&jobs, &runs, &preparing) {
+        let is_waiting = job.is_some_and(|job| job.reason.is_some());
+        let row = match listed {
+            Listed::Run(run)
+                if is_table && run.spec.as_ref().is_ok_and(Spec::is_trainable_here) =>
+            {
+                Some(RunRow::from_live(run))
+            }
+            Listed::Preparation(job) if is_table => Some(RunRow::from_preparation(job)),
+            Listed::Postponed => job.filter(|_| is_table).map(postponed_row),
+            Listed::Run(run) => {
+                line(&if args.json { run.as_json() } else { run.in_words() });
+                None
+            }
+            Listed::Preparation(job) => {
+                line(&if args.json { job.as_json() } else { job.in_words() });
+                None
+            }
+        };
+        rows.extend(
+            row.map(|row| if is_waiting { RunRow { state: "waiting", ..row } } else { row }),
+        );
+        if let Some(job) = job.filter(|_| !is_table)
+            && let Some(text) = wait_in_words(job)
+        {
+            line(&if args.json { Report::Queued(job.clone()).to_json() } else { text });
         }
     }
-    rows.extend(preparing.iter().map(RunRow::from_preparation));
     rows.extend(solo.iter().map(RunRow::from_solo));
     if !is_table {
-        for job in &preparing {
-            line(&if args.json { job.as_json() } else { job.in_words() });
-        }
         for job in &solo {
             line(&if args.json { job.as_json() } else { job.in_words() });
         }
@@ -171,5 +227,18 @@ fn list_live(args: &RunsArgs) -> Result<Vec<RunRow>, CommandError> {
             crate::node::joining::error::other_room(&[at])
         });
     }
-    Ok(rows)
+    Ok((rows, jobs))
+}
+
+/// The row of a job that no machine is in.
+fn postponed_row(job: &QueuedJob) -> RunRow {
+    RunRow {
+        id: job.id.as_deref().and_then(Hash::from_hex),
+        name: job.name.clone(),
+        state: job.state,
+        percent_done: job.percent,
+        quality: None,
+        machines: 0,
+        age_seconds: None,
+    }
 }

@@ -84,6 +84,7 @@ pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
                 Outline::from_solo(job).print(&around, &args);
                 return Ok(());
             }
+            Subject::Nothing(search) => return Err(report_idle(search, &around, args.json)),
         };
 
         if run.sweep.is_some() {
@@ -116,6 +117,20 @@ pub(super) fn run(args: StatusArgs) -> Result<(), CommandError> {
         observer.leave().await;
         Ok(())
     })
+}
+
+/// The error of a room in which no job is running. Scripts get the facts as well.
+fn report_idle(search: &str, around: &Overview, is_json: bool) -> CommandError {
+    if is_json {
+        let report = Report::Idle {
+            idle_helpers: around.idle_helpers.clone(),
+            jobs: around.jobs.clone(),
+            stopped_runs: around.stopped_runs.clone(),
+        };
+        line(&report.to_json());
+    }
+    let lines = [search].into_iter().chain(around.lines.iter().map(String::as_str));
+    CommandError::NothingYet(Vec::from_iter(lines).join("\n"))
 }
 
 /// The status of a job that has no run on the network.
@@ -209,22 +224,40 @@ impl Status<'_> {
         self.snapshot.peers.iter().filter(|peer| matches!(peer.role, Role::Worker | Role::Paused))
     }
 
-    fn first(&self) -> Option<&PeerView> {
-        self.workers().max_by_key(|peer| self.age_of(peer))
+    /// The workers of the machine that has started the run. If none is known to have, the oldest worker's counts.
+    fn starters(&self) -> Vec<&PeerView> {
+        let requests = Env::process().requests().of(self.run.id);
+        let machines = self.observer.machines();
+        let has_asked = |peer: &&PeerView| {
+            machines
+                .get(&peer.id)
+                .is_some_and(|machine| requests.requesters().any(|key| key == machine))
+        };
+        let candidates =
+            self.workers().filter(|peer| requests.first().is_none() || has_asked(peer));
+        let Some(oldest) = candidates.max_by_key(|peer| self.age_of(peer)) else {
+            return Vec::new();
+        };
+        if requests.first().is_none() {
+            return vec![oldest];
+        }
+        self.workers().filter(|peer| machines.get(&peer.id) == machines.get(&oldest.id)).collect()
     }
 
     fn first_can_leave(&self) -> bool {
-        let first = self.first().map(|peer| peer.id);
+        let starters = self.starters();
         let others = self
             .workers()
-            .filter(|peer| Some(peer.id) != first && !peer.leaving)
+            .filter(|peer| !peer.leaving && starters.iter().all(|starter| starter.id != peer.id))
             .collect::<Vec<_>>();
         others.iter().any(|peer| self.observer.has_data(peer.id))
             && others.iter().any(|peer| self.observer.has_fit_files(peer.id))
     }
 
     fn leaving_advice(&self) -> Option<String> {
-        let name = self.observer.name(self.first()?.id);
+        let name = self
+            .observer
+            .name(self.starters().into_iter().max_by_key(|peer| self.age_of(peer))?.id);
         let is_training =
             self.snapshot.shards.iter().any(|shard| shard.done < self.spec.network.steps);
         if !is_training || self.spec.run_plan().is_private() {
@@ -289,6 +322,7 @@ impl Status<'_> {
             idle_helpers: self.around.idle_helpers.clone(),
             declined: self.around.declined.clone(),
             stopped_runs: self.around.stopped_runs.clone(),
+            jobs: self.around.jobs.clone(),
             shards: shards.clone(),
             rows: shards,
             bytes_in: self.observer.traffic().bytes_in,

@@ -1,4 +1,4 @@
-//! `ffp2p stop`: ends a run that this machine started, on all its machines.
+//! `ffp2p stop`: ends a job of any member, on all its machines.
 
 use super::shared::{access::unlocking, error::CommandError};
 use crate::{
@@ -8,7 +8,7 @@ use crate::{
     events::{Note, Topic, notes::note},
     node::{
         joining::network::Online,
-        lifecycle::stopping::{Outcome, stop_run},
+        lifecycle::stopping::{Outcome, Stopping, stop_run},
     },
     store::kept::choice::check_run,
 };
@@ -21,7 +21,20 @@ pub(super) fn run(args: StopArgs) -> Result<(), CommandError> {
     let mut visitor = args.network.visitor()?;
     let stop =
         async |visitor: &mut ffp2p_net::Config| stop_run(env, visitor, asked, &mut *sink).await;
-    let (run, outcome) = Online::start(env, &visitor)?.block_on(unlocking(&mut visitor, stop))?;
+    let Stopping { label: run, outcome, reach, was_finished } =
+        Online::start(env, &visitor)?.block_on(unlocking(&mut visitor, stop))?;
+
+    if let Some(reach) = reach.as_ref().filter(|_| args.json) {
+        view::line(&reach.as_json());
+    }
+    let reached = reach.as_ref().map(|reach| format!("; {reach}")).unwrap_or_default();
+    if outcome == Outcome::NobodyAnswers
+        && reach.as_ref().is_some_and(|reach| reach.has_failed(was_finished))
+    {
+        return Err(CommandError::Failed(format!(
+            "run {run} is stopped only here{reached}. Type `ffp2p stop --run` with its id again, when they are on and share this machine's code"
+        )));
+    }
 
     let message = match outcome {
         Outcome::Stopped => format!(
@@ -34,8 +47,12 @@ pub(super) fn run(args: StopArgs) -> Result<(), CommandError> {
         Outcome::PredictionStopped => format!(
             "{run} is stopped, and keeps its answers; the command that started it resumes it"
         ),
+        Outcome::StillWanted(others) if was_finished => format!(
+            "this machine no longer asks for run {run}, but its model is still served for {} that started it too; type `ffp2p stop` there",
+            counted(others, "machine")
+        ),
         Outcome::StillWanted(others) => format!(
-            "this machine no longer asks for run {run}, but it goes on for {} that started it too; type `ffp2p stop` there",
+            "this machine no longer asks for run {run}, but it goes on for {} that started it too; `ffp2p stop --run` with its id ends it for all",
             counted(others, "machine")
         ),
         Outcome::NobodyAnswers => format!(
@@ -46,10 +63,11 @@ pub(super) fn run(args: StopArgs) -> Result<(), CommandError> {
             return Err(CommandError::Failed(text));
         }
         Outcome::Unconfirmed => {
-            let text = format!("some machines are still in run {run}; `ffp2p status` names them");
+            let text =
+                format!("some machines are still in run {run}{reached}. `ffp2p status` names them");
             return Err(CommandError::Failed(text));
         }
     };
-    note(&mut *sink, Note::about(Topic::Stopped, message));
+    note(&mut *sink, Note::about(Topic::Stopped, message + &reached));
     Ok(())
 }

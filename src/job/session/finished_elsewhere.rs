@@ -17,7 +17,7 @@ use crate::{
         joining::discovery::LISTEN_TIME,
         lifecycle::{
             lookout::{Lookout, TICK},
-            offers::{find_offer, send_receipt},
+            offers::find_offer,
         },
     },
     store::kept::catalogue::Entry,
@@ -55,10 +55,7 @@ impl<F: Frontend> Session<F> {
                     let label = entry.label();
                     note(sink, format!("{holder} has finished run {label}; fetching its model"));
                     match offer.fetch_checkpoints(&self.env, lookout.net(), sink).await {
-                        Ok(checkpoints) => {
-                            selected.fetched = checkpoints;
-                            send_receipt(lookout.net(), entry.run).await;
-                        }
+                        Ok(checkpoints) => selected.fetched = checkpoints,
                         Err(error) => note(sink, format!("{error}; training goes on here")),
                     }
                     return Ok(false);

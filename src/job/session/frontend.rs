@@ -4,6 +4,7 @@ use std::{fmt::Display, pin::Pin};
 
 use super::selected_run::{SelectedRun, Target};
 use crate::{
+    data::counted,
     events::{Comparison, EventSink},
     node::{Departure, Dismissal, Fits, JoinError, Network, Node, NodeError},
     spec::Spec,
@@ -59,6 +60,9 @@ pub(crate) trait Frontend {
     /// Whether the user has stopped the latest node.
     fn was_stopped(&self) -> bool;
 
+    /// Has `last_work` done if a request to stop ends the process, so that the session cannot return.
+    fn before_exit(&self, last_work: Box<dyn FnOnce() + Send>);
+
     /// Until the next node runs, a request to stop ends the process.
     fn unwatch(&self);
 }
@@ -90,6 +94,11 @@ pub(crate) enum SessionError {
         megabytes(*space)
     )]
     NoSpace { needed: u64, space: u64 },
+    #[error(
+        "its space holds {} for machines that have not fetched them, the oldest of run {oldest}; `ffp2p export` there, or `ffp2p runs rm` on this helper, frees it",
+        counted(*models, "finished model")
+    )]
+    OwesModels { models: usize, oldest: String },
 }
 
 /// The kind of an error, by which a helper decides whether to go on to the next run.

@@ -156,10 +156,25 @@ impl<F: Frontend> Session<F> {
         let target =
             self.runtime.block_on(self.frontend.choose(&self.given, &mut visitor, &mut *sink))?;
 
-        let books = Arc::new(Bookkeeper::new(&self.env, &self.network));
-        self.runtime.spawn(Arc::clone(&books).keep_syncing(self.is_helper()));
+        let books = Arc::new(Bookkeeper::new(&self.env, &self.network, self.is_helper()));
+        books.erase_leftovers();
+        let at_exit = Arc::clone(&books);
+        self.frontend.before_exit(Box::new(move || at_exit.erase_leftovers()));
+        let ending = self.follow(target, &books, sink);
+        books.erase_leftovers();
+        ending
+    }
+
+    /// Takes part in the first run, and in those that follow it.
+    fn follow(
+        &mut self,
+        target: Target,
+        books: &Arc<Bookkeeper>,
+        mut sink: Box<dyn EventSink>,
+    ) -> Result<(), F::Error> {
+        self.runtime.spawn(Arc::clone(books).keep_syncing());
         if self.is_helper() {
-            self.follower.serve(Archive::open(&self.env, &self.network, Arc::clone(&books)));
+            self.follower.serve(Archive::open(&self.env, Arc::clone(books)));
         }
         if self.helps_all_day {
             self.follower.resume_from(&self.scope());

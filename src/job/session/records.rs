@@ -14,11 +14,11 @@ use crate::{
     data::Source,
     env::Env,
     events::{EventSink, notes::note},
-    node::{FoundRun, OwnState, description::run_info, joining::network::record_run},
+    node::{FoundRun, OwnState, description::run_info, joining::network::record_run, sweep::Saved},
     spec::{Spec, checkpoint::checkpoints_len},
     store::kept::{
         catalogue::{Catalogue, Entry, Role, Scope},
-        helped::HelpedRuns,
+        helped::{HelpedRuns, MAX_RUNS},
     },
     train::config::repeated::entry_for,
 };
@@ -91,21 +91,42 @@ impl<F: Frontend> Session<F> {
             spec.baseline().map_or(0, |quick| quick.file.size().saturating_mul(2)),
         ];
         let needed = parts.into_iter().fold(0, u64::saturating_add);
-        let space = self.options.helper_space;
-        if self.is_helper() && needed > space {
-            return Err(SessionError::NoSpace { needed, space }.into());
-        }
-
+        let room = self.room_beside(&entry, needed)?;
         let entry = self.catalogue.record(entry, None);
-        if let Some(helped) = HelpedRuns::of(&self.env)
-            && self.is_helper()
-        {
-            for old in helped.prune(&entry, space - needed) {
-                let id = old.run.short();
-                note(sink, format!("removed this machine's copy of run {id}, to make room"));
-            }
-        }
+        self.prune(&entry, room, sink);
         Ok(())
+    }
+
+    /// The bytes that other runs may keep if this one takes `needed`. Declines it if that would cost a model that its
+    /// owner has yet to fetch.
+    pub(super) fn room_beside(&self, entry: &Entry, needed: u64) -> Result<u64, SessionError> {
+        if !self.is_helper() {
+            return Ok(u64::MAX);
+        }
+        let space = self.options.helper_space;
+        let room = space.checked_sub(needed).ok_or(SessionError::NoSpace { needed, space })?;
+
+        let owed = HelpedRuns::of(&self.env).map(|helped| helped.owed(entry)).unwrap_or_default();
+        let bytes = owed.iter().map(|(entry, bytes)| {
+            let sweep = Saved::of(&self.env, entry.run, false).and_then(|saved| saved.plan());
+            sweep.map_or(*bytes, |plan| plan.checkpoint_bytes())
+        });
+        let fits = owed.len() < MAX_RUNS && bytes.fold(0, u64::saturating_add) <= room;
+        match owed.last() {
+            Some((oldest, _)) if !fits => {
+                Err(SessionError::OwesModels { models: owed.len(), oldest: oldest.label() })
+            }
+            _ => Ok(room),
+        }
+    }
+
+    /// Deletes older runs of other people, until they fit into `room`.
+    pub(super) fn prune(&self, current: &Entry, room: u64, sink: &mut dyn EventSink) {
+        let Some(helped) = HelpedRuns::of(&self.env).filter(|_| self.is_helper()) else { return };
+        for old in helped.prune(current, room) {
+            let id = old.run.short();
+            note(sink, format!("removed this machine's copy of run {id}, to make room"));
+        }
     }
 
     /// Records the run, and asks for it if this machine starts it. A helper that merely resumes it does not.

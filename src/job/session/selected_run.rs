@@ -26,7 +26,10 @@ use crate::{
         },
         lifecycle::{lookout::Lookout, offers::Offer},
     },
-    store::{Audience, KeptRun, kept::catalogue::Ticket},
+    store::{
+        Audience, KeptRun,
+        kept::{catalogue::Ticket, requests::had_allow_list},
+    },
     train::config::RunConfig,
 };
 
@@ -182,6 +185,7 @@ impl Loader<'_> {
         // A stored run that was shared more narrowly will be refused, and must not be announced either.
         let announcement = if let Some(kept) = &kept
             && Audience::of(network).admits(kept)
+            && !had_allow_list(kept)
         {
             let info = announcement(name.clone(), kept.data().as_deref());
             Some(Announcement::start(env, network, info, None, None, sink.gauge()))

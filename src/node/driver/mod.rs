@@ -227,6 +227,17 @@ impl Node {
         self.working = (standing == Standing::Unfinished).then(Working::new);
         let is_durable = self.shell.store.is_durable();
         self.own_state.send_modify(|state| *state = OwnState { standing, is_durable, ..*state });
+
+        let Shell { own_request: Some(request), completion, out, reporter, .. } = &mut self.shell
+        else {
+            return;
+        };
+        if completion.model().is_some() {
+            let is_written = out.is_some() || completion.is_about_to_end();
+            request.complete(is_durable || (is_written && completion.unsaved().is_none()));
+        } else if let Some(note) = request.take_note() {
+            reporter.note(note);
+        }
     }
 
     async fn work_and_close(

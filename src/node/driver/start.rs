@@ -27,6 +27,7 @@ use crate::{
             capacity::{Capacity, Seating},
             departure::Joiners,
             other_runs::OtherRuns,
+            own_request::OwnRequest,
         },
         persistence::Persistence,
         quick_fit::Fitter,
@@ -118,7 +119,7 @@ impl Node {
         let capacity = Capacity::new(info.id);
         let is_helper = env.requests().of(info.id).get(&network.machine.id().key()).is_none();
         let seating = Seating::new(plan.clone(), &config, !is_helper);
-        let other_runs = OtherRuns::new(env, spec.clone(), about, is_helper.then_some(info.id));
+        let other_runs = OtherRuns::new(env, spec.clone(), about, info.id);
 
         let persistence = Persistence::new(disk.as_ref(), durability, plan.shard_count());
         let folder = disk.as_ref().map(|disk| disk.store().to_owned());
@@ -135,6 +136,7 @@ impl Node {
         let joiners = Joiners::new(if exits { blobs.demand() } else { None });
         let fetches = blobs.log();
         let name = network.name.clone();
+        let (id, machine) = (info.id, network.machine.clone());
         let remembered = folder.as_ref().map(|folder| folder.join("peers"));
         let network = ffp2p_net::Config { run: Some(info), remembered, ..network };
         let (net, events) = start_node(env, network, Arc::new(blobs)).await?;
@@ -161,6 +163,9 @@ impl Node {
             fitter: Fitter::new(Arc::clone(&context), &mut state),
             completion: Completion::new(context, random_starts, out.clone(), durability, exits),
             other_runs,
+            own_request: (!is_helper).then(|| {
+                OwnRequest::new(env, &net, id, machine, !plan.is_private() && !is_demonstration)
+            }),
             reporter: Reporter::new(sink, spec.clone(), net.id(), name),
             spec,
             out,

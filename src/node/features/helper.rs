@@ -36,6 +36,7 @@ use crate::{
         peers::bulletins::read_bulletin,
         sharing::{Patience, fetch_weights, prefetch_set},
     },
+    store::kept::catalogue::{Catalogue, Prefetched},
     system::pool::Pool,
 };
 
@@ -197,6 +198,11 @@ impl Helper<'_> {
         {
             fetched.clone_from(&id);
             let Some(id) = id else { continue };
+            let set = Prefetched { data: id.clone(), job: self.preparation.id };
+            if !Catalogue::of(self.env).record_prefetch(set) {
+                *fetched = None;
+                return;
+            }
             let is_replaced =
                 async { states.wait_for(|state| named(state) != *fetched).await.is_ok() };
             tokio::select! {

@@ -2,7 +2,7 @@
 //!
 //! File requests that name no run are served from the archive.
 //!
-//! Rule: a model goes only to the machines that its run admitted, and to none once the run is withdrawn or removed.
+//! Rule: a model is offered only while its run is followed, and not once that is stopped or removed.
 
 use std::{
     collections::BTreeMap,
@@ -13,13 +13,13 @@ use std::{
 };
 
 use bytes::Bytes;
-use ffp2p_net::{ArchiveSource, BlobSource, Config, MachineId, index_of};
-use ffp2p_proto::{BlobRef, Checkpoint, Hash, Span, delivery::Delivery};
+use ffp2p_net::{ArchiveSource, BlobSource, index_of};
+use ffp2p_proto::{BlobRef, Checkpoint, Hash, Span};
 use parking_lot::Mutex;
 
 use super::{
     bookkeeper::Bookkeeper,
-    offers::{ArchiveRequest, LISTING, MAX_LISTED, Manifest, PastRun},
+    offers::{LISTING, MAX_LISTED, Manifest, PastRun, refusal_of},
 };
 use crate::{
     cache::models,
@@ -30,8 +30,8 @@ use crate::{
     store::{
         Disk, Origin,
         kept::{
-            catalogue::{Catalogue, Entry},
-            helped::MAX_RUNS,
+            catalogue::{Catalogue, Entry, Storage},
+            helped::{MAX_RUNS, is_owed},
             summary::Summary,
         },
         quick_model,
@@ -39,7 +39,7 @@ use crate::{
     system::{activity::note_transfer, now_ms},
 };
 
-/// The limit for the models that are in no store. The latest stays even if it is larger.
+/// The limit for the models that are in no store. The latest stays even if it is larger, and so does one that is owed.
 const MAX_TEMPORARY_BYTES: u64 = 512 << 20;
 
 /// A longer record of who trained what would not fit one answer.
@@ -141,27 +141,34 @@ impl Archived {
 #[derive(Debug)]
 pub(crate) struct Archive {
     env: Env,
-    machine: MachineId,
     books: Arc<Bookkeeper>,
     /// The latest first.
     models: Mutex<Vec<Archived>>,
     /// The latest runs that this machine has declined, by their ids on the network, and why.
     refusals: Mutex<Vec<(Hash, String)>>,
+    /// The runs that this machine means to return to.
+    postponed: Mutex<Vec<Hash>>,
 }
 
 impl Archive {
-    /// Finds the models of the runs that this machine has helped with on such a `network`.
-    pub(crate) fn open(env: &Env, network: &Config, books: Arc<Bookkeeper>) -> Self {
+    /// Finds the models of the runs that this machine has helped with.
+    pub(crate) fn open(env: &Env, books: Arc<Bookkeeper>) -> Self {
         books.sync();
+        for entry in books.helped() {
+            // Its model has ended with the last process, so nobody can come for it.
+            if entry.scope.storage == Storage::Memory && entry.percent == 100 {
+                Catalogue::of(env).amend(&entry, |entry| entry.awaited_until = Some(0));
+            }
+        }
         let models = Mutex::new(
             books.helped().iter().filter_map(|entry| Archived::from_stores(env, entry)).collect(),
         );
         Self {
             env: env.clone(),
-            machine: network.machine.id(),
             books,
             models,
             refusals: Mutex::default(),
+            postponed: Mutex::default(),
         }
     }
 
@@ -187,14 +194,21 @@ impl Archive {
             });
         }
 
+        // The followed runs are bounded, and so bound the models.
+        let followed = self.books.followed();
         let mut models = self.models.lock();
         let mut bytes = new.temporary_bytes;
         models.retain(|old| {
             bytes += old.temporary_bytes;
-            old.entry.run != entry.run && (old.temporary_bytes == 0 || bytes <= MAX_TEMPORARY_BYTES)
+            let fits = old.temporary_bytes == 0 || bytes <= MAX_TEMPORARY_BYTES;
+            let kept = followed.runs().find(|kept| kept.is_same(&old.entry));
+            old.entry.run != entry.run && kept.is_some_and(|kept| fits || is_owed(&self.env, kept))
         });
         models.insert(0, new);
-        models.truncate(MAX_RUNS);
+    }
+
+    pub(super) fn set_postponed(&self, runs: Vec<Hash>) {
+        *self.postponed.lock() = runs;
     }
 
     pub(super) fn books(&self) -> &Bookkeeper {
@@ -220,63 +234,35 @@ impl Archive {
     }
 
     pub(super) fn source(self: Arc<Self>) -> ArchiveSource {
-        Arc::new(move |peer| Arc::new(Shelf { archive: Arc::clone(&self), peer }))
-    }
-}
-
-/// The part of the archive that one machine may see.
-struct Shelf {
-    archive: Arc<Archive>,
-    peer: MachineId,
-}
-
-impl Shelf {
-    fn admits(&self, network_id: Hash) -> bool {
-        self.archive.env.requests().admits(network_id, self.archive.machine, self.peer)
+        Arc::new(move |_| Arc::<Self>::clone(&self))
     }
 
-    /// The requests of a run that is no longer followed may have been forgotten, and its allow list with them.
     fn offers(&self, model: &Archived) -> bool {
-        self.archive
-            .books
+        self.books
             .followed()
             .runs()
             .any(|entry| entry.is_same(&model.entry) && entry.network_id == model.entry.network_id)
-            && self.admits(model.entry.network_id)
-            && !self.archive.env.requests().is_stopped(model.entry.network_id)
+            && !self.env.requests().is_stopped(model.entry.network_id)
     }
 
     fn refusal(&self, asked: Hash) -> Option<Bytes> {
-        let refusals = self.archive.refusals.lock();
-        let (id, why) =
-            refusals.iter().find(|(id, _)| ArchiveRequest::Refusal.hash(*id) == asked)?;
-        self.admits(*id).then(|| why.clone().into())
-    }
-
-    /// A receipt counts only from a machine that has asked for the run.
-    fn take_receipt(&self, sent: Hash) {
-        let books = &self.archive.books;
-        for entry in
-            books.followed().runs().filter(|entry| ArchiveRequest::Receipt.hash(entry.run) == sent)
-        {
-            if self.archive.env.requests().of(entry.network_id).get(&self.peer.key()).is_some() {
-                books.record_delivery(entry.network_id, Delivery::Done);
-            }
-        }
+        let refusals = self.refusals.lock();
+        let (_, why) = refusals.iter().find(|(id, _)| refusal_of(*id) == asked)?;
+        Some(why.clone().into())
     }
 
     fn listing(&self) -> Vec<PastRun> {
-        let followed = self.archive.books.followed();
-        let models = self.archive.models.lock();
+        let followed = self.books.followed();
+        let models = self.models.lock();
         let now = now_ms();
 
         let mut listing = Vec::new();
-        for entry in
-            followed.runs().filter(|entry| entry.has_helped && self.admits(entry.network_id))
-        {
+        for entry in followed.runs().filter(|entry| entry.has_helped) {
             let model =
                 models.iter().find(|model| model.entry.is_same(entry) && self.offers(model));
-            if model.is_none() && !self.archive.env.requests().is_stopped(entry.network_id) {
+            let is_stopped = self.env.requests().is_stopped(entry.network_id);
+            let is_postponed = !is_stopped && self.postponed.lock().contains(&entry.network_id);
+            if model.is_none() && !is_stopped && !is_postponed {
                 continue;
             }
             let head_start_ms = model.map_or(0, |model| model.head_start_ms);
@@ -287,6 +273,7 @@ impl Shelf {
                 age_ms: followed.age_ms(entry.stamp, now).saturating_add(head_start_ms),
                 percent: model.map_or(entry.percent, |_| 100),
                 has_model: model.is_some(),
+                is_postponed,
                 holders: Vec::new(),
             });
         }
@@ -295,13 +282,13 @@ impl Shelf {
     }
 }
 
-impl BlobSource for Shelf {
+impl BlobSource for Archive {
     fn get(&self, _: &Hash) -> Option<Bytes> {
         None
     }
 
     fn part(&self, hash: &Hash, offset: u64, len: u32) -> Option<Bytes> {
-        let mut models = self.archive.models.lock();
+        let mut models = self.models.lock();
         let model =
             models.iter_mut().find(|model| model.files.contains_key(hash) && self.offers(model))?;
         note_transfer();
@@ -313,15 +300,14 @@ impl BlobSource for Shelf {
             return index_of(file.size, |offset, len| self.part(&file.hash, offset, len));
         }
 
-        self.archive.books.sync();
-        self.take_receipt(file.hash);
+        self.books.sync();
         if let Some(why) = self.refusal(file.hash) {
             return Some(why);
         }
         if file.hash == LISTING {
             return serde_json::to_vec(&self.listing()).ok().map(Bytes::from);
         }
-        let models = self.archive.models.lock();
+        let models = self.models.lock();
         let model =
             models.iter().find(|model| model.entry.run == file.hash && self.offers(model))?;
         serde_json::to_vec(&model.manifest).ok().map(Bytes::from)

@@ -8,27 +8,26 @@ use std::{
 };
 
 use ffp2p_net::Config;
-use ffp2p_proto::{
-    Hash,
-    delivery::{Delivery, MAX_WAIT_MS},
-};
+use ffp2p_proto::{Hash, delivery::MAX_WAIT_MS};
 use parking_lot::Mutex;
 
+use super::leftovers::{Leftovers, Occasion};
 use crate::{
     env::Env,
     store::{
         Audience,
-        kept::{
-            catalogue::{Catalogue, Entry, Index, Role},
-            helped::HelpedRuns,
-        },
+        kept::catalogue::{Catalogue, Entry, Index, Role},
     },
     system::{activity::Working, now_ms},
 };
 
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// The latest runs that this machine has helped with, and as many others.
+/// Data also expire while nothing changes. They are looked at after this many intervals.
+const INTERVALS_PER_CLEANING: u32 = 10;
+
+/// The latest runs that this machine has helped with, and as many others. Those that only a helper keeps have a bound of
+/// their own, and are always followed.
 const MAX_FOLLOWED: usize = 12;
 
 #[derive(Debug)]
@@ -39,26 +38,36 @@ pub(crate) struct Bookkeeper {
     /// The catalogue's last change and the revision of the requests, when they were last in step.
     synced: Mutex<Option<(Option<SystemTime>, u64)>>,
     followed: Mutex<Arc<Index>>,
+    is_helper: bool,
+    leftovers: Mutex<Leftovers>,
 }
 
 impl Bookkeeper {
-    pub(crate) fn new(env: &Env, network: &Config) -> Self {
+    pub(crate) fn new(env: &Env, network: &Config, is_helper: bool) -> Self {
         Self {
             env: env.clone(),
             network: network.clone(),
             catalogue: Catalogue::of(env),
             synced: Mutex::default(),
             followed: Mutex::default(),
+            is_helper,
+            leftovers: Mutex::new(Leftovers::new(is_helper)),
         }
     }
 
     /// A helper also stays awake while a model is awaited.
-    pub(crate) async fn keep_syncing(self: Arc<Self>, is_helper: bool) {
-        loop {
-            let _awake = (is_helper && self.is_awaited()).then(Working::new);
+    pub(crate) async fn keep_syncing(self: Arc<Self>) {
+        for round in (0..INTERVALS_PER_CLEANING).cycle() {
+            let _awake = (self.is_helper && self.is_awaited()).then(Working::new);
             tokio::time::sleep(INTERVAL).await;
             let this = Arc::clone(&self);
-            if tokio::task::spawn_blocking(move || this.sync()).await.is_err() {
+            let work = move || {
+                this.sync();
+                if round == 0 {
+                    this.erase(Occasion::Routine);
+                }
+            };
+            if tokio::task::spawn_blocking(work).await.is_err() {
                 return;
             }
         }
@@ -74,16 +83,13 @@ impl Bookkeeper {
         })
     }
 
-    pub(super) fn record_delivery(&self, network_id: Hash, delivery: Delivery) {
-        let followed = self.followed();
-        for entry in followed
-            .runs()
-            .filter(|entry| entry.network_id == network_id && entry.awaited_until != Some(0))
-        {
-            self.catalogue.amend(entry, |entry| match delivery {
-                Delivery::Awaited => _ = entry.awaited_until.get_or_insert(now_ms() + MAX_WAIT_MS),
-                Delivery::Done => entry.awaited_until = Some(0),
-            });
+    /// Keeps this machine awake until the machine that asked for this run has its model.
+    pub(super) fn await_delivery(&self, network_id: Hash) {
+        for entry in self.followed().runs() {
+            if entry.network_id == network_id && entry.awaited_until.is_none() {
+                let until = now_ms() + MAX_WAIT_MS;
+                self.catalogue.amend(entry, |entry| _ = entry.awaited_until.get_or_insert(until));
+            }
         }
     }
 
@@ -92,7 +98,7 @@ impl Bookkeeper {
         Arc::clone(&self.followed.lock())
     }
 
-    /// The followed runs that this machine has helped with, if it still has the secret and the allow list that guarded them.
+    /// The followed runs that this machine has helped with, if it still has the secret that guarded them.
     pub(crate) fn helped(&self) -> Vec<Entry> {
         let followed = self.followed();
         followed
@@ -108,9 +114,35 @@ impl Bookkeeper {
         entry.stores(&state).iter().all(|store| audience.check(&entry.folder_in(store)).is_ok())
     }
 
-    /// Whether the run was stopped, and this machine keeps it only as a helper.
-    fn is_withdrawn(&self, entry: &Entry) -> bool {
-        entry.is_disposable && self.env.requests().is_stopped(entry.network_id)
+    /// Records that this machine has the run's model.
+    pub(super) fn note_complete(&self, network_id: Hash) {
+        for entry in self.followed().runs() {
+            if entry.network_id == network_id && entry.percent < 100 {
+                self.catalogue.amend(entry, |entry| entry.percent = 100);
+            }
+        }
+    }
+
+    pub(super) fn set_present_job(&self, job: Option<Hash>) {
+        self.leftovers.lock().set_present_job(job);
+    }
+
+    /// Deletes the data of other people's jobs that no longer need them. Call it when the process begins and ends.
+    pub(crate) fn erase_leftovers(&self) {
+        self.set_present_job(None);
+        self.sync();
+        // A process that is killed records no progress.
+        for entry in self.catalogue.read().runs() {
+            let has_data = entry.is_disposable && !entry.data.is_empty();
+            if has_data && entry.percent < 100 && entry.is_finished(&self.catalogue.state()) {
+                self.catalogue.amend(entry, |entry| entry.percent = 100);
+            }
+        }
+        self.erase(Occasion::StartOrExit);
+    }
+
+    fn erase(&self, occasion: Occasion) {
+        self.leftovers.lock().erase(&self.env, &self.catalogue.read(), occasion, now_ms());
     }
 
     pub(crate) fn sync(&self) {
@@ -120,8 +152,7 @@ impl Bookkeeper {
             return;
         }
 
-        let whole = self.catalogue.read();
-        let mut followed = whole.clone();
+        let mut followed = self.catalogue.read();
         let access = Vec::from_iter(self.network.access_digests().iter().map(Hash::to_string));
         followed.entries.retain(|entry| {
             entry.access.as_ref().is_some_and(|own| access.contains(own))
@@ -131,22 +162,21 @@ impl Bookkeeper {
         followed.entries.retain(|entry| {
             let count = &mut counts[usize::from(entry.has_helped)];
             *count += 1;
-            *count <= MAX_FOLLOWED
+            *count <= MAX_FOLLOWED || (entry.is_disposable && !entry.is_removed)
         });
+        followed.entries.retain(|entry| !self.catalogue.had_allow_list(entry));
 
         for entry in &followed.entries {
             self.env.requests().pin(entry.network_id);
             self.catalogue.sync_requests(entry, self.env.requests());
+            let requests = self.env.requests().of(entry.network_id);
+            if requests.is_delivered() && !requests.awaits_model() && entry.awaited_until != Some(0)
+            {
+                self.catalogue.amend(entry, |entry| entry.awaited_until = Some(0));
+            }
         }
 
-        for entry in
-            followed.runs().filter(|entry| self.is_withdrawn(entry) && !entry.data.is_empty())
-        {
-            if let Some(helped) = HelpedRuns::of(&self.env) {
-                helped.erase_data(entry, &whole, |other| !self.is_withdrawn(other));
-            }
-            self.catalogue.amend(entry, |entry| entry.data.clear());
-        }
+        self.erase(Occasion::Routine);
         *self.followed.lock() = Arc::new(followed);
     }
 }

@@ -5,6 +5,7 @@
 use std::time::{Duration, Instant};
 
 use ffp2p_net::Config;
+use ffp2p_proto::Hash;
 use tokio::time::sleep;
 
 use super::{
@@ -37,7 +38,7 @@ use crate::{
         KeptRun, Origin,
         kept::{
             assembly::{assemble, unfinished_message},
-            catalogue::{Catalogue, Storage},
+            catalogue::{Catalogue, Entry, Storage},
             listing::kept_as_text,
             summary::Summary,
         },
@@ -51,12 +52,35 @@ const LOST: Duration = Duration::from_secs(5);
 const ELSEWHERE: &str =
     "`ffp2p runs` lists the runs, --run ID takes one, and --store DIR reads another folder";
 
+/// A model that has been fetched.
+#[derive(Debug)]
+pub(crate) struct Exported {
+    pub(crate) model: Model,
+    /// The run or sweep whose final result this is.
+    completes: Option<Hash>,
+}
+
+impl Exported {
+    /// Lets the helpers delete their copies, so call it only once the model is safe.
+    pub(crate) async fn send_receipt(&self, env: &Env, network: &Config) {
+        if let Some(run) = self.completes {
+            send_receipt(env, network, run).await;
+        }
+    }
+}
+
+impl From<Model> for Exported {
+    fn from(model: Model) -> Self {
+        Self { model, completes: None }
+    }
+}
+
 pub(crate) async fn export(
     env: &Env,
     network: &Config,
     query: Query<'_>,
     sink: &mut dyn EventSink,
-) -> Result<Model, JoinError> {
+) -> Result<Exported, JoinError> {
     let lookout = Lookout::open(env, network).await?;
     let export = Export { env, network, query, lookout, began: Instant::now() };
     let model = export.run(sink).await;
@@ -90,12 +114,12 @@ impl<'a> Export<'a> {
         all
     }
 
-    async fn run(&self, sink: &mut dyn EventSink) -> Result<Model, JoinError> {
+    async fn run(&self, sink: &mut dyn EventSink) -> Result<Exported, JoinError> {
         let around = search(&self.lookout).await;
         if let Some(model) =
             named_run(self.env, self.network, &around.runs, self.query, sink).await?
         {
-            return Ok(model);
+            return Ok(model.into());
         }
         let mut chosen = self.choose(&around, sink).await?;
         loop {
@@ -105,16 +129,18 @@ impl<'a> Export<'a> {
                 continue;
             };
             if is_sweep(run) {
-                return best_of(
-                    self.env,
-                    self.network,
-                    (run, chosen.live.as_ref()),
-                    self.query,
-                    sink,
-                )
-                .await;
+                let sweep = (run, chosen.live.as_ref());
+                let model = best_of(self.env, self.network, sweep, self.query, sink).await?;
+                return Ok(self.exported(model, run, false));
             }
             let is_stored = is_stored_whole(self.env, &chosen);
+            if chosen.is_waiting()
+                && !is_stored
+                && self.query.if_unfinished != IfUnfinished::TakeLatest
+            {
+                chosen = self.await_turn(&chosen, sink).await?;
+                continue;
+            }
             let is_finished = is_stored || chosen.is_offered();
             let live = chosen.live.clone().filter(|live| live.is_complete() || !is_finished);
 
@@ -143,7 +169,11 @@ impl<'a> Export<'a> {
                         find_offer(self.lookout.net(), run, |_| true).await
                     };
                     let Some(offer) = offer else {
-                        return self.read_stored(&chosen, &around, sink);
+                        return Ok(self.exported(
+                            self.read_stored(&chosen, &around, sink)?,
+                            run,
+                            is_stored,
+                        ));
                     };
                     (self.query.check)(offer.spec())?;
                     let model = offer
@@ -153,17 +183,18 @@ impl<'a> Export<'a> {
                 }
             };
 
-            if self.query.which == Which::Best
-                && (self.query.if_unfinished != IfUnfinished::TakeLatest
-                    || summary.final_score(&spec).is_some())
-            {
-                send_receipt(self.lookout.net(), run).await;
-            }
+            let exported = self.exported(model, run, summary.final_score(&spec).is_some());
             let run = chosen.in_words(found.elapsed());
-            let message = format!("exporting run {run}: {}", summary.in_words(&model.spec));
+            let message =
+                format!("exporting run {run}: {}", summary.in_words(&exported.model.spec));
             note(sink, self.export_note(message, run, &summary, &spec));
-            return Ok(model);
+            return Ok(exported);
         }
+    }
+
+    fn exported(&self, model: Model, run: Hash, is_finished: bool) -> Exported {
+        let is_final = is_finished || self.query.if_unfinished != IfUnfinished::TakeLatest;
+        Exported { model, completes: (is_final && self.query.which == Which::Best).then_some(run) }
     }
 
     fn export_note(&self, message: String, run: String, summary: &Summary, spec: &Spec) -> Note {
@@ -184,10 +215,16 @@ impl<'a> Export<'a> {
     ) -> Result<Candidate, JoinError> {
         let asked = self.query.asked;
         loop {
-            let all = self.candidates(true).await;
-            let chosen = all.select(asked)?;
+            let mut all = self.candidates(true).await;
+            let demonstration =
+                all.iter().find(|run| is_demonstration(run)).and_then(|run| run.run);
+            all.retain(|run| asked.is_some() || !is_demonstration(run));
+            let chosen = all.select_without_guessing(asked)?;
             let is_at_hand = chosen.as_ref().is_some_and(|run| {
-                run.is_on_network() || run.is_working() || is_stored_whole(self.env, run)
+                run.is_on_network()
+                    || run.is_working()
+                    || run.is_waiting()
+                    || is_stored_whole(self.env, run)
             });
             if !is_at_hand && around.locked.is_empty() && self.began.elapsed() < SEARCH_TIMEOUT {
                 sleep(2 * TICK).await;
@@ -195,6 +232,12 @@ impl<'a> Export<'a> {
             }
 
             let Some(chosen) = chosen else {
+                if let Some(id) = demonstration.filter(|_| around.locked.is_empty()) {
+                    return Err(JoinError::NoRun(format!(
+                        "no run was found but the demonstration on digits; `ffp2p export --run {}` takes that",
+                        id.short()
+                    )));
+                }
                 let why = match asked {
                     Some(asked) => {
                         format!("no run that is kept here is called {asked}, or begins with that")
@@ -222,7 +265,7 @@ impl<'a> Export<'a> {
             // The run that the user waits for may be behind a firewall or a secret.
             let is_alone = asked.is_none()
                 && around.idle.is_empty()
-                && !all.iter().any(Candidate::is_on_network);
+                && !all.iter().any(|run| run.is_on_network() || run.is_waiting());
             if is_alone
                 && (self.waits() || (!chosen.is_own() && !around.locked.is_empty()))
                 && let Some(kept) = kept(self.env, &chosen)
@@ -319,6 +362,38 @@ impl<'a> Export<'a> {
         }
     }
 
+    /// The run as it is once helpers have returned to it, or no longer mean to.
+    async fn await_turn(
+        &self,
+        waiting: &Candidate,
+        sink: &mut dyn EventSink,
+    ) -> Result<Candidate, JoinError> {
+        let state = format!("run {} waits for another job", waiting.label());
+        if !self.waits() {
+            return Err(JoinError::Unfinished(format!(
+                "{state}; `ffp2p runs` shows the order, and --wait waits for the model"
+            )));
+        }
+
+        let mut notes = WaitReporter::default();
+        let mut last_seen = Instant::now();
+        loop {
+            notes.update(sink, Some(format!("{state}; waiting for it")));
+            sleep(4 * TICK).await;
+            let all = self.candidates(true).await;
+            match all.iter().find(|run| run.run == waiting.run) {
+                Some(run) if run.is_waiting() => last_seen = Instant::now(),
+                Some(run) if run.is_on_network() || run.stopped_at().is_some() => {
+                    return Ok(run.clone());
+                }
+                _ if last_seen.elapsed() >= LOST => {
+                    return Ok(Candidate { past: None, ..waiting.clone() });
+                }
+                _ => {}
+            }
+        }
+    }
+
     /// Returns if the machines of a live run have completed it and moved on, or if another run has taken its place.
     async fn until_moved(&self, chosen: &Candidate) -> Candidate {
         let mut last_seen = Instant::now();
@@ -326,7 +401,7 @@ impl<'a> Export<'a> {
             sleep(2 * TICK).await;
             let is_lost = last_seen.elapsed() >= LOST;
             let is_attended = chosen.network_id.is_some_and(|id| self.lookout.is_attended(id));
-            if is_attended && !chosen.facts.is_demonstration {
+            if is_attended {
                 last_seen = Instant::now();
                 continue;
             }
@@ -334,16 +409,10 @@ impl<'a> Export<'a> {
             let mut all = self.candidates(is_lost).await;
             let same = all.iter().find(|run| run.run == chosen.run).cloned();
             all.retain(|run| {
-                if chosen.facts.is_demonstration {
-                    !run.facts.is_demonstration
-                        && (run.preparation.is_some()
-                            || run.live.as_ref().is_some_and(|live| live.takes_helpers()))
-                } else {
-                    run.run != chosen.run
-                        && run.name == chosen.name
-                        && run.follows(chosen)
-                        && (run.is_on_network() || run.is_working())
-                }
+                run.run != chosen.run
+                    && run.name == chosen.name
+                    && run.follows(chosen)
+                    && (run.is_on_network() || run.is_working())
             });
 
             if self.waits()
@@ -413,6 +482,10 @@ impl<'a> Export<'a> {
         check(&origin.spec)?;
         Ok(assemble(self.env, &origin.spec, &[origin.store], now, which)?)
     }
+}
+
+fn is_demonstration(run: &Candidate) -> bool {
+    run.facts.is_demonstration || run.entry.as_ref().is_some_and(Entry::is_demonstration)
 }
 
 fn report_replacement(old: &Candidate, new: &Candidate, sink: &mut dyn EventSink) {

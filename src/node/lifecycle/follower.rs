@@ -9,8 +9,9 @@ use std::{
 use ffp2p_net::{Config, Handle};
 use ffp2p_proto::{
     Hash, Time,
-    delivery::DeliveryWatch,
+    delivery::stays_awake,
     phases::{Demand, Lifecycle, Phase, Sighting, Stage, Standing, View},
+    queue::Claim,
     requests::MachineKey,
     seats::Offer,
 };
@@ -40,7 +41,10 @@ use crate::{
         sweep::is_sweep,
     },
     spec::Spec,
-    store::kept::catalogue::{Entry, Scope},
+    store::kept::{
+        catalogue::{Entry, Scope},
+        helped::MAX_RUNS,
+    },
     system::{now_ms, pool::Pool},
 };
 
@@ -49,9 +53,6 @@ const QUICK_LOAD: Duration = Duration::from_secs(2);
 
 /// A helper gets this long to notice that there are no more photos, and to say what it has done.
 const FEATURES_GRACE: Duration = Duration::from_secs(1);
-
-/// The most runs that a helper means to return to.
-const MAX_POSTPONED: usize = 4;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Resources {
@@ -66,7 +67,6 @@ pub(crate) struct Resources {
 pub(crate) struct Follower {
     env: Env,
     lifecycle: Lifecycle,
-    delivery: DeliveryWatch,
     began: Instant,
     /// The only name that counts, if the user gave one.
     asked: Option<String>,
@@ -82,6 +82,8 @@ pub(crate) struct Follower {
     expected: Option<Preparation>,
     /// The present run, as it was found.
     present: Option<FoundRun>,
+    /// The demand for the run that this machine is in, or has just left.
+    demand: Demand,
     /// The runs that this machine means to return to, the latest first.
     postponed: Vec<FoundRun>,
     /// How many machines each run in sight can use, which takes a while to compute.
@@ -100,7 +102,6 @@ impl Follower {
         Self {
             env: env.clone(),
             lifecycle: lifecycle(Time(0)),
-            delivery: DeliveryWatch::default(),
             began: Instant::now(),
             asked: asked.map(str::to_owned),
             resources,
@@ -110,6 +111,7 @@ impl Follower {
             latest: Discovery::default(),
             expected: None,
             present: None,
+            demand: Demand::default(),
             postponed: Vec::new(),
             useful_workers: BTreeMap::new(),
             mismatch: None,
@@ -139,7 +141,7 @@ impl Follower {
     pub(crate) fn resume_from(&mut self, scope: &Scope) {
         let Some(archive) = &self.archive else { return };
         self.postponed = interrupted_runs(&self.env, archive.books(), scope);
-        self.postponed.truncate(MAX_POSTPONED);
+        self.postponed.truncate(MAX_RUNS);
     }
 
     /// The run that this machine has turned to, or is in.
@@ -171,6 +173,7 @@ impl Follower {
 
         self.present = Some(run.clone());
         self.env.requests().pin(run.id);
+        self.note_present_job();
     }
 
     /// Learns that the inputs of this run are here.
@@ -183,7 +186,6 @@ impl Follower {
         self.present.take_if(|run| run.id != id);
         self.postponed.retain(|run| run.id != id);
         self.prefetched = None;
-        self.delivery = DeliveryWatch::default();
         if let Some(archive) = &self.archive {
             archive.set_refusal(id, None);
         }
@@ -222,21 +224,31 @@ impl Follower {
             ));
         }
 
-        let next_id = self.lifecycle.run().or(standby)?;
-        let next = self.latest.runs.iter().find(|run| run.id == next_id)?;
-        let requests = self.env.requests();
-        let is_newer = requests.of(from.network_id).is_superseded_by(&requests.of(next.id));
-        let why = if is_newer {
-            "its machine has asked for a newer one"
+        let (id, is_attended, label, name) = if self.is_expecting() {
+            let job = self.expected.as_ref()?;
+            (job.id, true, job.label().to_owned(), None)
+        } else {
+            let id = self.lifecycle.run().or(standby)?;
+            let run = self.latest.runs.iter().find(|run| run.id == id)?;
+            (id, run.is_attended, format!("run {}", run.label()), Some(run.name()))
+        };
+        let next = Claim { requests: &self.env.requests().of(id), is_attended };
+        let own = self.demand.claim();
+
+        let has_yielded = own.yields_to(next);
+        let why = if has_yielded {
+            "its command has ended, and its machine has started another job"
+        } else if own.is_behind(next) {
+            "its machine has started another job before it"
         } else {
             "it has enough machines"
         };
-        let next_label = next.label();
-        // A run of the same name is a corrected one.
-        if is_newer && can_resume && next.name() != from.name {
+        // A later run of the same name is a corrected one.
+        let is_corrected = has_yielded && name.as_ref() == Some(&from.name);
+        if own.is_behind(next) && !own.is_attended && can_resume && !is_corrected {
             self.postpone();
         }
-        Some(format!("leaving run {}, because {why}; going on to run {next_label}", from.label()))
+        Some(format!("leaving run {}, because {why}; going on to {label}", from.label()))
     }
 
     /// Learns that this machine has left its sweep, to which it will return unless that `is_finished`. Returns false
@@ -265,13 +277,13 @@ impl Follower {
         let is_recent = followed.age_ms(entry.stamp, now_ms()) < MAX_RESUMED_AGE_MS;
         if is_recent && !is_replaced && has_data(&self.env, entry) {
             self.postponed.push(sweep);
-            self.postponed.truncate(MAX_POSTPONED);
+            self.postponed.truncate(MAX_RUNS);
         }
     }
 
     fn postpone(&mut self) {
         self.postponed.splice(..0, self.present.take());
-        self.postponed.truncate(MAX_POSTPONED);
+        self.postponed.truncate(MAX_RUNS);
     }
 
     /// The run that this machine has turned to, in words.
@@ -462,6 +474,9 @@ impl Follower {
             useful_workers: self.useful_workers.get(&id).copied().unwrap_or(0),
             is_divisible: is_sweep(id),
         });
+        if let Some(demand) = &demand {
+            self.demand = demand.clone();
+        }
         let runs = self.sightings();
         let view = View {
             runs,
@@ -473,11 +488,20 @@ impl Follower {
 
         if let Some((archive, run)) = self.archive.as_ref().zip(own_run)
             && lookout.is_some()
-            && let Some(delivery) = self.delivery.observe(&view, self.now())
+            && stays_awake(&view)
         {
-            archive.books().record_delivery(run, delivery);
+            archive.books().await_delivery(run);
         }
         self.lifecycle.observe(&view, self.now());
+        if let Some(archive) = &self.archive {
+            if let Some(run) =
+                own_run.filter(|_| matches!(standing, Standing::Needed | Standing::Complete))
+            {
+                archive.books().note_complete(run);
+            }
+            archive.set_postponed(self.postponed.iter().map(|run| run.id).collect());
+        }
+        self.note_present_job();
         if let Phase::Expecting(id) | Phase::ComputingFeatures(id) | Phase::Paused(id) =
             self.lifecycle.phase()
             && let Some(preparation) = self
@@ -490,11 +514,27 @@ impl Follower {
         }
     }
 
+    /// Keeps the data of the job that this machine works on, or waits for, from being deleted.
+    fn note_present_job(&self) {
+        if let Some(archive) = &self.archive {
+            let expected = self.expected.as_ref().map(|job| job.id).filter(|_| self.is_expecting());
+            archive.books().set_present_job(self.run().or(self.lifecycle.standby()).or(expected));
+        }
+    }
+
+    fn is_expecting(&self) -> bool {
+        matches!(
+            self.lifecycle.phase(),
+            Phase::Expecting(_) | Phase::ComputingFeatures(_) | Phase::Paused(_)
+        )
+    }
+
     /// Drops the postponed runs that have been withdrawn, completed or corrected.
     fn forget_ended_runs(&mut self) {
         let mut postponed = std::mem::take(&mut self.postponed);
         postponed.retain(|run| {
             !self.is_withdrawn(run.id)
+                && !self.env.requests().of(run.id).is_delivered()
                 && !self.latest.runs.iter().any(|live| {
                     (live.id == run.id && live.is_complete())
                         || is_corrected(&self.env, run, live.id, live.summary.name.as_deref())

@@ -9,7 +9,7 @@ use std::{
 use ffp2p_net::{
     Config, Described, Event, Found, Handle, NoBlobs, PeerInfo, Refusal, Rejection, Report, Room,
 };
-use ffp2p_proto::{Hash, NodeId, seats::Seats};
+use ffp2p_proto::{Hash, NodeId, queue::Claim, seats::Seats};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
@@ -178,6 +178,15 @@ impl Lookout {
         })
     }
 
+    /// Whether a peer works on this job that has not asked for it.
+    pub(super) fn has_helpers(&self, job: Hash) -> bool {
+        let requests = self.env.requests().of(job);
+        self.seen.lock().endpoints.iter().any(|peer| match peer.offer {
+            Some(_) => peer.seats.iter().any(|(id, _)| *id == job),
+            None => peer.runs.contains(&job) && requests.get(&peer.machine.key()).is_none(),
+        })
+    }
+
     pub(crate) fn discovery(&self) -> Discovery {
         let seen = self.seen.lock();
         let mut answers = Vec::new();
@@ -210,11 +219,15 @@ impl Lookout {
 /// Sorts the connected processes into the members of each run and the helpers that wait.
 fn count_crowds(env: &Env, runs: &mut [FoundRun], endpoints: &[PeerInfo]) {
     let unfinished = runs.iter().filter(|run| run.is_unfinished() && !run.is_demonstration());
-    let unfinished = Vec::from_iter(unfinished.map(|run| run.id));
+    let unfinished = Vec::from_iter(unfinished.map(|run| (run.id, run.is_attended)));
     for run in runs {
+        let requests = env.requests().of(run.id);
+        let claim = Claim { requests: &requests, is_attended: run.is_attended };
         let keeps_helpers = |other: &Hash| {
-            unfinished.contains(other)
-                && !env.requests().of(*other).is_superseded_by(&env.requests().of(run.id))
+            unfinished.iter().any(|&(id, is_attended)| {
+                id == *other
+                    && !Claim { requests: &env.requests().of(id), is_attended }.is_behind(claim)
+            })
         };
         for peer in endpoints {
             let mut nodes = peer.seats.iter().filter(|(id, _)| *id == run.id).peekable();

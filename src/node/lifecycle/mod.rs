@@ -5,15 +5,21 @@ pub(crate) mod bookkeeper;
 pub(crate) mod export_query;
 pub(crate) mod exporting;
 pub(crate) mod follower;
+pub(crate) mod jobs;
+mod leftovers;
 pub(crate) mod lookout;
 pub(crate) mod offers;
 pub(crate) mod overview;
+pub(crate) mod reach;
 mod sightings;
 pub(crate) mod stopping;
 mod sweep_export;
+pub(crate) mod waiting;
 
 use ffp2p_net::Config;
 use ffp2p_proto::phases::Phase;
+
+pub(crate) use sightings::MAX_RESUMED_AGE_MS;
 
 use super::{description::preparation::Preparation, joining::discovery::Discovery};
 use crate::env::Env;

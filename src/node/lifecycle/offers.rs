@@ -5,11 +5,12 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
-use ffp2p_net::{Handle, MAX_BLOB, PeerInfo, is_node_name};
-use ffp2p_proto::{BlobRef, Checkpoint, Hash, MAX_FIT_BYTES, Span};
+use ffp2p_net::{Config, Handle, MAX_BLOB, PeerInfo, is_node_name};
+use ffp2p_proto::{BlobRef, Checkpoint, Hash, MAX_FIT_BYTES, Span, requests::Status};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 
+use super::lookout::{Lookout, TICK};
 use crate::{
     backbone::blob_of,
     env::Env,
@@ -21,7 +22,7 @@ use crate::{
         sharing::{Patience, Visit, download_model},
     },
     spec::Spec,
-    store::kept::summary::Summary,
+    store::kept::{catalogue::Catalogue, summary::Summary},
 };
 
 /// The most runs in one listing.
@@ -32,24 +33,14 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// A listing is served as the index of an empty file with this hash, and an offer as that of one with its run's id.
 pub(super) const LISTING: Hash = Hash([0; 32]);
 
-/// What else an archive is asked or told of a run, as the index of an empty file with a derived hash.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum ArchiveRequest {
-    /// The asking machine has the model.
-    Receipt = 1,
-    /// Why the helper has declined the run.
-    Refusal = 2,
-}
-
-impl ArchiveRequest {
-    pub(super) fn hash(self, run: Hash) -> Hash {
-        Hash::of(&[&run.0[..], &[self as u8]].concat())
-    }
+/// Why a helper has declined a run is served as the index of an empty file with this hash.
+pub(super) fn refusal_of(network_id: Hash) -> Hash {
+    Hash::of(&[&network_id.0[..], &[2]].concat())
 }
 
 const MAX_REFUSAL_BYTES: usize = 240;
 
-/// A run that a helper has finished, or that was stopped.
+/// A run that a helper has finished or put off, or that was stopped.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct PastRun {
     pub(crate) run: Hash,
@@ -59,9 +50,18 @@ pub(crate) struct PastRun {
     pub(crate) age_ms: u64,
     pub(crate) percent: u8,
     pub(super) has_model: bool,
+    /// Whether the helper means to return to it.
+    pub(super) is_postponed: bool,
     /// The names of the peers that offer its model.
     #[serde(skip)]
     pub(crate) holders: Vec<String>,
+}
+
+impl PastRun {
+    /// Whether it is unfinished, and waits for its turn.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.is_postponed && self.holders.is_empty()
+    }
 }
 
 /// The usable lines of an untrusted listing.
@@ -198,14 +198,39 @@ async fn ask_archives(net: &Handle, hash: Hash) -> impl Iterator<Item = (PeerInf
     join_all(answers).await.into_iter().flatten()
 }
 
-/// Lets the helpers that stay awake with this run's model sleep.
-pub(crate) async fn send_receipt(net: &Handle, run: Hash) {
-    drop(ask_archives(net, ArchiveRequest::Receipt.hash(run)).await);
+/// Tells the helpers that this machine has the model of a run, if it has asked for that. They may then sleep, and
+/// delete their copies. Those that are off learn it later, from any machine that knows.
+pub(crate) async fn send_receipt(env: &Env, network: &Config, run: Hash) {
+    let catalogue = Catalogue::of(env);
+    let mut is_news = false;
+    for entry in catalogue.read().runs().filter(|entry| entry.run == run) {
+        catalogue.load_requests(entry, env.requests());
+        let requests = env.requests().of(entry.network_id);
+        let own = requests.get(&network.machine.id().key());
+        if own.is_some_and(|own| own.status < Status::Delivered) && !catalogue.had_allow_list(entry)
+        {
+            env.requests().confirm_delivery(entry.network_id, &network.machine);
+            catalogue.sync_requests(entry, env.requests());
+            is_news = true;
+        }
+    }
+    if is_news && let Ok(lookout) = Lookout::open(env, network).await {
+        until_told(lookout.net()).await;
+        lookout.close().await;
+    }
+}
+
+/// Returns when the connected helpers have had time to record the requests that this process knows.
+pub(super) async fn until_told(net: &Handle) {
+    // The first question wakes the endpoint, which then sends the news. A helper records that before it answers.
+    drop(net.endpoints().await);
+    tokio::time::sleep(TICK).await;
+    drop(ask_archives(net, LISTING).await);
 }
 
 /// The helpers that have declined a run, by name, with their reasons.
 pub(super) async fn refusals(net: &Handle, network_id: Hash) -> BTreeMap<String, String> {
-    let answers = ask_archives(net, ArchiveRequest::Refusal.hash(network_id)).await;
+    let answers = ask_archives(net, refusal_of(network_id)).await;
     // A peer without an archive answers with the index of an empty file.
     let refusals = answers.filter(|(_, why)| !why.is_empty());
     refusals.map(|(peer, why)| (peer.name, printable(why))).collect()
@@ -217,7 +242,7 @@ fn printable(why: Bytes) -> String {
     characters.filter(|character| (' '..='~').contains(character)).collect()
 }
 
-/// What the connected helpers have finished or stopped, the latest first.
+/// What the connected helpers have finished, put off or stopped, the latest first.
 pub(crate) async fn past_runs(net: &Handle) -> Vec<PastRun> {
     let mut all = BTreeMap::<Hash, PastRun>::new();
     for (peer, listing) in ask_archives(net, LISTING).await {
@@ -225,6 +250,7 @@ pub(crate) async fn past_runs(net: &Handle) -> Vec<PastRun> {
             let known = all.entry(run.network_id).or_insert_with(|| run.clone());
             known.age_ms = known.age_ms.max(run.age_ms);
             known.percent = known.percent.max(run.percent);
+            known.is_postponed |= run.is_postponed;
             if run.has_model {
                 known.holders.push(peer.name.clone());
             }

@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use ffp2p_net::Config;
 
 use super::{
+    jobs::{jobs_in_order, wait_in_words},
     lookout::Lookout,
     offers::{past_runs, refusals},
 };
 use crate::{
     data::listed_names,
     env::Env,
+    events::report_parts::QueuedJob,
     node::{
         JoinError,
         description::preparation::Preparation,
@@ -32,6 +34,8 @@ pub(crate) enum Subject {
     Run(Box<FoundRun>),
     Preparation(Preparation),
     Solo(SoloJob),
+    /// No job is running. The text says what the search has found.
+    Nothing(String),
 }
 
 #[derive(Debug)]
@@ -41,11 +45,12 @@ pub(crate) struct Overview {
     /// Why helpers have declined the run, by their names.
     pub(crate) declined: BTreeMap<String, String>,
     pub(crate) stopped_runs: Vec<String>,
+    /// The room's unfinished jobs, in their order.
+    pub(crate) jobs: Vec<QueuedJob>,
     /// The idle and declining helpers and the other runs, in words.
     pub(crate) lines: Vec<String>,
 }
 
-/// If no job is meant, the error has the lines.
 pub(crate) async fn overview(
     env: &Env,
     network: &Config,
@@ -87,6 +92,7 @@ pub(crate) async fn overview(
         Ok(Some(Candidate { live: Some(run), .. })) => refusals(lookout.net(), run.id).await,
         _ => BTreeMap::new(),
     };
+    let jobs = jobs_in_order(env, &lookout).await;
     lookout.close().await;
     let chosen = chosen?;
 
@@ -95,17 +101,24 @@ pub(crate) async fn overview(
     others.retain(|run| {
         is_live(run) || (!run.is_working() && solo.iter().all(|job| job.run() != run.run))
     });
-    let mut lines: Vec<String> = others.iter().map(|run| in_words(env, run)).collect();
+    let mut lines = Vec::from_iter(jobs.iter().filter_map(wait_in_words));
+    let waits = |run: &Candidate| {
+        let id = run.run.map(|id| id.to_string());
+        jobs.iter().any(|job| job.reason.is_some() && job.id == id && job.name == run.name)
+    };
+    lines.extend(others.iter().filter(|run| !waits(run)).map(|run| in_words(env, run)));
 
     let mut solo = solo.into_iter();
     let shared = chosen.and_then(|Candidate { live, preparation, .. }| {
         live.map(|run| Subject::Run(run.into())).or(preparation.map(Subject::Preparation))
     });
-    let Some(subject) = shared.or_else(|| solo.next().map(Subject::Solo)) else {
+    let subject = if let Some(subject) = shared.or_else(|| solo.next().map(Subject::Solo)) {
+        subject
+    } else {
         let error = around.no_run(network, asked);
         let JoinError::NoRun(search) = error else { return Err(error) };
-        lines.insert(0, search);
-        return Err(JoinError::NoRun(lines.join("\n")));
+        around.mismatch = None;
+        Subject::Nothing(search)
     };
     lines.extend(solo.map(|job| job.in_words()));
     let idle_helpers = around.idle.clone();
@@ -119,7 +132,7 @@ pub(crate) async fn overview(
     lines.extend(around.mismatch);
     let stopped = others.iter().filter(|run| run.stopped_at().is_some());
     let stopped_runs = stopped.filter_map(|run| Some(run.run?.to_string())).collect();
-    Ok(Overview { subject, idle_helpers, declined, stopped_runs, lines })
+    Ok(Overview { subject, idle_helpers, declined, stopped_runs, jobs, lines })
 }
 
 fn is_live(run: &Candidate) -> bool {

@@ -32,7 +32,7 @@ use crate::{
 };
 
 /// The limit covers a long weekend. An older run was probably finished without this machine.
-pub(super) const MAX_RESUMED_AGE_MS: u64 = 4 * 24 * 3_600_000;
+pub(crate) const MAX_RESUMED_AGE_MS: u64 = 4 * 24 * 3_600_000;
 
 /// The unfinished runs that a helper can resume by itself, the latest first.
 pub(super) fn interrupted_runs(env: &Env, books: &Bookkeeper, scope: &Scope) -> Vec<FoundRun> {

@@ -51,7 +51,7 @@ impl Announcement {
         let id = run.id;
         gauge.set_name(run.name.clone());
         if let Some(stamp) = stamp {
-            env.requests().ask(id, &network.machine, stamp - 1);
+            env.requests().ask(id, &network.machine, stamp - 1, &network.name);
         }
 
         let blobs: Arc<dyn BlobSource> = match owner.clone() {

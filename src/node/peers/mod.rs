@@ -6,3 +6,4 @@ pub(super) mod bundles;
 pub(super) mod capacity;
 pub(super) mod departure;
 pub(super) mod other_runs;
+pub(super) mod own_request;

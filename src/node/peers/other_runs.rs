@@ -50,8 +50,8 @@ pub(crate) struct OtherRuns {
     env: Env,
     spec: Spec,
     about: AboutData,
-    /// This run's id on the network, unless this machine has asked for it.
-    helped: Option<Hash>,
+    /// This run's id on the network.
+    id: Hash,
     known: BTreeSet<Hash>,
     requests: usize,
     asked: JoinSet<Answer>,
@@ -59,10 +59,10 @@ pub(crate) struct OtherRuns {
 
 impl OtherRuns {
     /// `spec` and `about` describe this node's run.
-    pub(crate) fn new(env: &Env, spec: Spec, about: AboutData, helped: Option<Hash>) -> Self {
+    pub(crate) fn new(env: &Env, spec: Spec, about: AboutData, id: Hash) -> Self {
         let known = BTreeSet::new();
         let asked = JoinSet::new();
-        Self { env: env.clone(), spec, about, helped, known, requests: 0, asked }
+        Self { env: env.clone(), spec, about, id, known, requests: 0, asked }
     }
 
     /// Requests another run's spec, once per run.
@@ -132,15 +132,10 @@ impl OtherRuns {
     /// disconnected; another may then be asked.
     pub(crate) fn describe(&mut self, answer: Answer) -> Option<(NodeId, String)> {
         let Answer { peer, run, version, described } = answer;
-        let requests = self.env.requests();
+        let [own, theirs] = [self.id, run].map(|id| self.env.requests().of(id));
         let text = match described {
-            // Its owner has changed the settings on purpose.
-            _ if self
-                .helped
-                .is_some_and(|own| requests.of(own).is_superseded_by(&requests.of(run))) =>
-            {
-                return None;
-            }
+            // One machine has started both, so they differ on purpose.
+            _ if own.is_superseded_by(&theirs) || theirs.is_superseded_by(&own) => return None,
             // Nobody is advised to go back to a complete run.
             Ok(Described { about: Some(about), .. }) if about.progress.permille >= 1000 => {
                 return None;
@@ -201,7 +196,7 @@ mod tests {
     fn none() -> OtherRuns {
         let run = Spec::builder().check(Data::open("digits:200+20").unwrap()).unwrap();
         let about = about_data(&run);
-        OtherRuns::new(Env::process(), run.spec, about, None)
+        OtherRuns::new(Env::process(), run.spec, about, Hash([9; 32]))
     }
 
     fn run(number: usize) -> Hash {

@@ -1,6 +1,7 @@
 //! Bounds what a helper keeps of other people's runs: stores, data sets and the models that came with them.
 //!
-//! Rule: only what a disposable or removed entry names is deleted, and never what another run needs.
+//! Rule: only what a disposable or removed entry names is deleted, and never what another run needs. A finished
+//! model stays until the machine that asked for it has it, or has withdrawn it.
 
 use std::{
     fs,
@@ -13,6 +14,7 @@ use crate::{
         Cache,
         models::{model_path, remove_if_ours},
         owned_files::{self, OwnedFiles},
+        seen,
     },
     env::Env,
     store::{
@@ -22,6 +24,20 @@ use crate::{
 };
 
 pub(crate) const MAX_RUNS: usize = 10;
+
+/// Whether this machine keeps the finished model for one that has yet to fetch it.
+pub(crate) fn is_owed(env: &Env, entry: &Entry) -> bool {
+    is_owed_in(&Catalogue::of(env), env, entry)
+}
+
+fn is_owed_in(catalogue: &Catalogue, env: &Env, entry: &Entry) -> bool {
+    if !entry.is_disposable || !entry.has_helped || entry.awaited_until == Some(0) {
+        return false;
+    }
+    catalogue.load_requests(entry, env.requests());
+    (env.requests().of(entry.network_id).awaits_model() || catalogue.had_allow_list(entry))
+        && entry.is_finished(&catalogue.state())
+}
 
 /// The files of other people's runs on this machine.
 #[derive(Debug)]
@@ -36,16 +52,34 @@ impl HelpedRuns {
         Some(Self { env: env.clone(), catalogue: Catalogue::of(env), cache: Cache::of(env).ok()? })
     }
 
+    /// The runs other than `current` whose models must stay, with their bytes.
+    pub(crate) fn owed(&self, current: &Entry) -> Vec<(Entry, u64)> {
+        let index = self.catalogue.read();
+        let owed =
+            others(&index, current).filter(|entry| is_owed_in(&self.catalogue, &self.env, entry));
+        owed.map(|entry| (entry.clone(), self.bytes(entry))).collect()
+    }
+
+    /// The size of a run without its data set.
+    fn bytes(&self, entry: &Entry) -> u64 {
+        let models = models(&self.env, entry).filter_map(|path| fs::metadata(path).ok());
+        self.store(entry).map_or(0, |files| files.bytes())
+            + models.map(|file| file.len()).sum::<u64>()
+    }
+
     /// Deletes until the runs other than `current` take at most `room` bytes, the oldest first. Data sets go before any
     /// model, because they can be fetched again. Returns the runs that are gone.
     pub(crate) fn prune(&self, current: &Entry, mut room: u64) -> Vec<Entry> {
         let index = self.catalogue.read();
-        let mut kept = Vec::new();
+        let owed = self.owed(current);
+        room = room.saturating_sub(owed.iter().map(|(_, bytes)| bytes).sum());
+        let mut kept = Vec::from_iter(owed.iter().map(|(entry, _)| entry));
         let mut removed = Vec::new();
         for entry in index.runs().filter(|entry| entry.is_disposable && !entry.is_same(current)) {
-            let models = models(&self.env, entry).filter_map(|path| fs::metadata(path).ok());
-            let bytes = self.store(entry).map_or(0, |files| files.bytes())
-                + models.map(|file| file.len()).sum::<u64>();
+            if owed.iter().any(|(other, _)| other.is_same(entry)) {
+                continue;
+            }
+            let bytes = self.bytes(entry);
             let fits = kept.len() + 1 < MAX_RUNS && bytes <= room;
             if fits || !self.remove(entry) {
                 room = room.saturating_sub(bytes);
@@ -61,7 +95,7 @@ impl HelpedRuns {
             if counted.contains(&&entry.data) {
                 continue;
             }
-            let Some(set) = self.data(entry) else { continue };
+            let Some(set) = self.data(&entry.data) else { continue };
             counted.push(&entry.data);
             match room.checked_sub(set.bytes()) {
                 Some(rest) => room = rest,
@@ -71,27 +105,22 @@ impl HelpedRuns {
         removed
     }
 
-    /// Deletes the data set of a disposable run, unless another run that `needs_data` has it too.
-    pub(crate) fn erase_data(
-        &self,
-        entry: &Entry,
-        index: &Index,
-        needs_data: impl Fn(&Entry) -> bool,
-    ) {
-        let is_shared =
-            others(index, entry).any(|other| other.data == entry.data && needs_data(other));
-        if entry.is_disposable
-            && !is_shared
-            && let Some(set) = self.data(entry)
-        {
-            log_failure(set.delete());
-        }
+    /// Deletes a fetched data set or its unfinished download, and the record of its samples. Returns whether it is gone.
+    pub(crate) fn erase_set(&self, id: &str) -> bool {
+        let Some(set) = self.data(id) else { return true };
+        seen::forget(&self.env, id);
+        let deleted = set.delete();
+        let is_gone = deleted.is_ok();
+        log_failure(deleted);
+        is_gone
     }
 
     /// Deletes what the cache holds for this run alone. The user's own data sets and initial models stay.
     pub(crate) fn erase_inputs(&self, entry: &Entry) {
         let index = self.catalogue.read();
-        self.erase_data(entry, &index, |_| true);
+        if entry.is_disposable && others(&index, entry).all(|other| other.data != entry.data) {
+            self.erase_set(&entry.data);
+        }
         let needed: Vec<_> =
             others(&index, entry).flat_map(|entry| models(&self.env, entry)).collect();
 
@@ -150,8 +179,8 @@ impl HelpedRuns {
         })
     }
 
-    fn data(&self, entry: &Entry) -> Option<OwnedFiles> {
-        Some(OwnedFiles::find(&self.cache.folder(&entry.data)?, owned_files::data_set))
+    fn data(&self, id: &str) -> Option<OwnedFiles> {
+        Some(OwnedFiles::find(&self.cache.folder(id)?, owned_files::data_set))
     }
 }
 
@@ -229,6 +258,25 @@ mod tests {
             assert_eq!(helped.prune(current, 3 * SET_BYTES - 1), []);
             assert_eq!(helped.cache.list().len(), 4, "the user's, the current one and two more");
         }
+    }
+
+    #[test]
+    fn a_finished_model_stays_until_its_owner_has_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let (helped, entries) = help(folder.path(), Some(Path::new("none")), 4);
+        let (finished, current) = (&entries[1], &entries[3]);
+        let network_id = ffp2p_proto::Hash::of(folder.path().as_os_str().as_encoded_bytes());
+        helped.catalogue.amend(finished, |entry| {
+            *entry = Entry { network_id, percent: 100, has_helped: true, ..entry.clone() };
+        });
+        let [owner, colleague] = [(); 2].map(|()| ffp2p_net::Machine::new());
+        let requests = helped.env.requests();
+        requests.ask(network_id, &owner, 1, "laptop");
+        assert_eq!(helped.owed(current).len(), 1);
+        requests.stop(network_id, &colleague);
+        assert_eq!(helped.owed(current).len(), 1);
+        requests.confirm_delivery(network_id, &owner);
+        assert_eq!(helped.owed(current).len(), 0);
     }
 
     #[test]

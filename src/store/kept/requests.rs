@@ -1,4 +1,4 @@
-//! Keeps who has asked for a run, so that it stays stopped or restricted after a restart.
+//! Keeps who has asked for a run, so that it stays stopped after a restart.
 
 use std::path::{Path, PathBuf};
 
@@ -8,6 +8,7 @@ use ffp2p_proto::Hash;
 use crate::store::{
     KeptRun,
     files::{RUNS, read_small, write_atomic},
+    state_dir::{NEEDS_ALLOW_LIST, is_marked},
 };
 
 const NAME: &str = "requests";
@@ -35,6 +36,11 @@ impl RequestFile {
         read_small(&self.0, MAX_BYTES)?.first_chunk().copied().map(Hash)
     }
 
+    pub(super) fn has_allow_list(&self) -> bool {
+        let bytes = read_small(&self.0, MAX_BYTES).unwrap_or_default();
+        bytes.get(size_of::<Hash>()..).is_some_and(RunRequests::have_allow_list)
+    }
+
     /// Adds its records to `requests`, and returns the id that they are for.
     pub(super) fn load(&self, requests: &RunRequests) -> Option<Hash> {
         let bytes = read_small(&self.0, MAX_BYTES)?;
@@ -54,6 +60,12 @@ impl RequestFile {
             tracing::debug!(%error, "the requests for the run are not kept");
         }
     }
+}
+
+/// Whether an earlier version has limited the run to a list of machines. A room may have others.
+pub(crate) fn had_allow_list(run: &KeptRun) -> bool {
+    run.folders().any(|folder| is_marked(&folder.join(NEEDS_ALLOW_LIST)))
+        || RequestFile::all(run).any(|file| file.has_allow_list())
 }
 
 pub(crate) fn is_stopped(run: &KeptRun) -> bool {

@@ -9,6 +9,7 @@ use ffp2p_files::{
     host::{is_record, local_folder},
 };
 
+use super::withdrawal::{Withdrawal, is_untold};
 use crate::{
     app::{
         cli::ForgetArgs,
@@ -16,9 +17,10 @@ use crate::{
         view::line,
     },
     cache::owned_files::{self, Kind, Layout, OwnedFiles},
+    env::Env,
     node::joining::network::default_folders,
     project::Projects,
-    store::StateDir,
+    store::{StateDir, kept::catalogue::Catalogue},
     system::folders,
     text::{megabytes, shown_path},
 };
@@ -135,6 +137,14 @@ pub(crate) fn forget(args: &ForgetArgs) -> Result<(), CommandError> {
         )));
     }
 
+    // Without its identity, this machine could never release what the helpers keep for it.
+    let index = Catalogue::of(Env::process()).read();
+    let own = index
+        .entries
+        .iter()
+        .filter(|entry| args.all && (!entry.is_removed || is_untold(&index, entry)));
+    let withdrawal = Withdrawal::send(own.collect(), &args.network)?;
+
     let locations = locations(args.projects);
     for Location { folder, content, files } in &locations {
         let folder = shown_path(folder);
@@ -165,7 +175,9 @@ pub(crate) fn forget(args: &ForgetArgs) -> Result<(), CommandError> {
         line(&text);
     }
     warn_of_projects(args);
-    Ok(())
+    let remedy =
+        "`ffp2p stop` on any member ends a job, and `ffp2p runs rm` on a helper removes its copy";
+    withdrawal.map_or(Ok(()), |withdrawal| withdrawal.report(remedy, false))
 }
 
 /// Says what deleting the projects would cost.

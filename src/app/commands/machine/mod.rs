@@ -2,6 +2,7 @@
 
 mod forget;
 mod remove_runs;
+mod withdrawal;
 
 use super::shared::{error::CommandError, signals::ask_nodes};
 use crate::{app::view::line, data::counted};

@@ -10,24 +10,23 @@ use std::{
 
 use ffp2p_proto::Hash;
 
-use super::report_kept;
+use super::{
+    report_kept,
+    withdrawal::{Withdrawal, is_untold},
+};
 use crate::{
     app::{
         cli::RunsArgs,
         commands::shared::{checks::ALL, error::CommandError},
-        view::{line, remark},
+        view::line,
     },
     cache::owned_files,
     env::Env,
-    node::{
-        joining::{network::Online, search::discover_runs},
-        lifecycle::stopping::withdraw_recorded,
-        sweep::Saved,
-    },
+    node::sweep::Saved,
     store::{
         StateDir,
         kept::{
-            catalogue::{Catalogue, Entry, Role, Storage},
+            catalogue::{Catalogue, Entry, Storage},
             helped::HelpedRuns,
             listing::find_by_id,
         },
@@ -48,8 +47,9 @@ pub(crate) fn remove_runs(
     let catalogue = Catalogue::of(env);
     let index = catalogue.read();
     let mut runs = state.runs();
-    let known: BTreeSet<Hash> =
-        runs.iter().map(|run| run.id()).chain(index.runs().map(|entry| entry.run)).collect();
+    let untold = index.entries.iter().filter(|entry| is_untold(&index, entry));
+    let recorded = index.runs().chain(untold.clone()).map(|entry| entry.run);
+    let known: BTreeSet<Hash> = runs.iter().map(|run| run.id()).chain(recorded).collect();
 
     // All are checked before the first one is removed.
     let named = names
@@ -71,8 +71,8 @@ pub(crate) fn remove_runs(
     }
 
     let mut shared = entries.clone();
-    shared.retain(|entry| entry.role == Role::Asked && catalogue.has_requests(entry));
-    let withdrawn = withdraw(&catalogue, shared, args)?;
+    shared.extend(untold.filter(|entry| ids.contains(&entry.run)));
+    let withdrawal = Withdrawal::send(shared, &args.network)?;
 
     let mark = |id: Hash, is_removed| {
         for entry in entries.iter().filter(|entry| entry.run == id) {
@@ -113,10 +113,8 @@ pub(crate) fn remove_runs(
             line(&format!("run {} is no longer shared{rest}", entry.label()));
         }
     }
-    for message in &withdrawn {
-        remark(message);
-    }
-    Ok(())
+    let remedy = "Type this command again when they are on, and share this machine's code";
+    withdrawal.map_or(Ok(()), |withdrawal| withdrawal.report(remedy, args.json))
 }
 
 fn in_use(id: Hash) -> CommandError {
@@ -138,34 +136,4 @@ fn remove_when_free(state: &StateDir, id: Hash) -> Result<(), CommandError> {
         sleep(RELEASE_POLL);
     }
     Ok(())
-}
-
-/// Withdraws this machine's requests, and tells the peers that answer. Returns a note for each run that had helpers.
-fn withdraw(
-    catalogue: &Catalogue,
-    mut entries: Vec<&Entry>,
-    args: &RunsArgs,
-) -> Result<Vec<String>, CommandError> {
-    let env = Env::process();
-    if entries.is_empty() {
-        return Ok(Vec::new());
-    }
-    let network = args.network.visitor()?;
-    // Peers are told only of a limited number, so the latest come last.
-    entries.reverse();
-    entries.retain(|entry| withdraw_recorded(env, catalogue, entry, &network));
-    if !entries.is_empty()
-        && let Err(error) = Online::start(env, &network)
-            .and_then(|online| online.block_on(discover_runs(env, &network)))
-    {
-        remark(&format!("no helper could be told: {error}"));
-    }
-
-    let notes = entries.iter().filter(|entry| !entry.members.is_empty()).map(|entry| {
-        let id = entry.run.short();
-        format!(
-            "run {id} is withdrawn from the helpers that answered; if one was off, or needs --secret or --peer, `ffp2p stop --run {id}` tells it later"
-        )
-    });
-    Ok(notes.collect())
 }

@@ -23,7 +23,10 @@ use crate::{
     model::{FileKind, Model, Which, check_transformers_folder},
     node::{
         joining::{model_fetching::IfUnfinished, network::Online},
-        lifecycle::{export_query::Query, exporting::export},
+        lifecycle::{
+            export_query::Query,
+            exporting::{Exported, export},
+        },
     },
     store::kept::{
         assembly::{assemble, run_in_store},
@@ -39,18 +42,19 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     let mut sink =
         Box::new(JobProgress::new(view::for_command(args.json, args.verbose)).after_a_second());
     let mut network = None;
-    let online;
-    let model = match (&args.model, &args.store) {
-        (Some(file), _) => from_file(file, args.which)?,
-        (None, Some(dir)) => from_store(dir, &args, &mut *sink)?,
+    let mut online = None;
+    let exported: Exported = match (&args.model, &args.store) {
+        (Some(file), _) => from_file(file, args.which)?.into(),
+        (None, Some(dir)) => from_store(dir, &args, &mut *sink)?.into(),
         (None, None) => {
             let network = network.insert(args.network.visitor()?);
-            online = Online::start(env, network)?;
+            let online = online.insert(Online::start(env, network)?);
             online.block_on(from_anywhere(&args, network, &mut *sink))?
         }
     };
 
-    check_which(args.which, &model)?;
+    let model = &exported.model;
+    check_which(args.which, model)?;
     let format = args.format.unwrap_or_else(|| FileKind::of(&args.out));
     // A model that is too large for another format ends with code 1 when it is written, as in version 0.2.0.
     if [FileKind::Timm, FileKind::Transformers].contains(&format) {
@@ -60,8 +64,8 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     }
     if format.is_complete() {
         match args.model {
-            Some(_) => require_backbone_of_file(&model)?,
-            None => require_backbone(&model, network.as_ref())?,
+            Some(_) => require_backbone_of_file(model)?,
+            None => require_backbone(model, network.as_ref())?,
         }
     }
 
@@ -77,7 +81,10 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     if let Some(path) = &args.trained_by {
         model.save_trained_by(path)?;
     }
-    report_saved(&args, &model, format, sink);
+    if let Some((online, network)) = online.as_ref().zip(network.as_ref()) {
+        online.block_on(exported.send_receipt(env, network));
+    }
+    report_saved(&args, model, format, sink);
     Ok(())
 }
 
@@ -193,7 +200,7 @@ async fn from_anywhere(
     args: &ExportArgs,
     network: &mut ffp2p_net::Config,
     sink: &mut dyn EventSink,
-) -> Result<Model, CommandError> {
+) -> Result<Exported, CommandError> {
     stay_awake_while_busy();
     let if_unfinished = match (args.now, args.wait) {
         (true, _) => IfUnfinished::TakeLatest,

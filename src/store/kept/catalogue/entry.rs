@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     backbone::initial_weights,
     cache::models,
+    data::Source,
     model::baseline_names,
     spec::Spec,
     store::{Disk, Origin, StateDir, files::RUNS, kept::opening::NONE},
@@ -173,6 +174,13 @@ impl Entry {
         self.models.last().is_some_and(|last| last != name)
             || name == models::name(self.run).to_string()
             || self.command.as_ref().is_some_and(|command| command.start.as_deref() != Some(name))
+    }
+
+    /// Whether it is the run on digits that a `join` has offered for lack of another.
+    pub(crate) fn is_demonstration(&self) -> bool {
+        self.role == Role::Helped
+            && !self.has_helped
+            && Source::of_id(&self.data) == Some(Source::DIGITS)
     }
 
     pub(crate) fn label(&self) -> String {

@@ -29,6 +29,7 @@ use crate::{
     store::{
         Disk, Origin, StateDir,
         files::{lock_patiently, read_small},
+        state_dir::{NEEDS_ALLOW_LIST, is_marked},
     },
     system::{now_ms, unix_ms},
 };
@@ -44,6 +45,7 @@ const MAX_PAST_ENTRIES: usize = 64;
 
 const MAX_PENDING: usize = 128;
 const MAX_CHOICES: usize = 256;
+const MAX_PREFETCHED: usize = 128;
 
 /// A command that has not read its data yet, so that its run has no id.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -51,6 +53,14 @@ pub(crate) struct Pending {
     pub(crate) stamp: u64,
     pub(crate) name: Option<String>,
     pub(crate) scope: Scope,
+}
+
+/// A data set that this machine fetches for another machine's job, before that has a run.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Prefetched {
+    pub(crate) data: String,
+    /// The id of the job's announcement.
+    pub(crate) job: Hash,
 }
 
 /// The content of the catalogue, the latest first.
@@ -67,6 +77,8 @@ pub(crate) struct Index {
     /// The stamp of the latest shared `predict`. It leads to no run, so it has no entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) last_prediction: Option<u64>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) prefetched: Vec<Prefetched>,
 }
 
 impl Index {
@@ -304,6 +316,20 @@ impl Catalogue {
         });
     }
 
+    /// Returns false if the list is full. The set must then not be fetched, because nothing would delete it.
+    pub(crate) fn record_prefetch(&self, set: Prefetched) -> bool {
+        self.update(|index| {
+            index.prefetched.retain(|earlier| earlier.data != set.data);
+            let has_room = index.prefetched.len() < MAX_PREFETCHED;
+            index.prefetched.extend(has_room.then_some(set));
+            has_room
+        })
+    }
+
+    pub(crate) fn forget_prefetch(&self, set: &Prefetched) {
+        self.update(|index| index.prefetched.retain(|other| other != set));
+    }
+
     /// Changes the recorded state of a run.
     pub(crate) fn amend(&self, entry: &Entry, change: impl FnOnce(&mut Entry)) {
         self.update(|index| {
@@ -324,6 +350,13 @@ impl Catalogue {
 
     pub(crate) fn has_requests(&self, entry: &Entry) -> bool {
         self.request_files(entry).iter().any(|file| file.id().is_some())
+    }
+
+    /// Whether an earlier version has limited the run to a list of machines. A room may have others.
+    pub(crate) fn had_allow_list(&self, entry: &Entry) -> bool {
+        let stores = entry.stores(&self.state());
+        stores.iter().any(|store| is_marked(&entry.folder_in(store).join(NEEDS_ALLOW_LIST)))
+            || self.request_files(entry).iter().any(RequestFile::has_allow_list)
     }
 
     /// Adds the signed requests that are kept for a run to `requests`.

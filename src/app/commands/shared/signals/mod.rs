@@ -232,8 +232,18 @@ impl Drop for Signals {
     }
 }
 
+static LAST_WORK: Mutex<Option<Box<dyn FnOnce() + Send>>> = Mutex::new(None);
+
+/// Has [`exit`] do this first.
+pub(crate) fn before_exit(last_work: Box<dyn FnOnce() + Send>) {
+    *LAST_WORK.lock() = Some(last_work);
+}
+
 /// Ends the process as Ctrl-C does when there is nothing to save.
 pub(crate) fn exit() -> ! {
+    if let Some(last_work) = LAST_WORK.lock().take() {
+        last_work();
+    }
     let interrupted = CommandError::Interrupted;
     view::report(&interrupted.to_string(), &[StatusLine::warning("Stopped", "on request")]);
     std::process::exit(interrupted.exit_code().into())
