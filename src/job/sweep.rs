@@ -29,6 +29,7 @@ use crate::{
     node::{
         JoinError, Lan, Network,
         joining::network::{JobRuntime, machine_identity, record_run},
+        lifecycle::{lookout::Lookout, offers::send_receipt, waiting::WaitWatch},
         sweep::{
             Member, MemberOptions, Place, Plan, PlannedRun, Purpose, Reporter, Saved, SetFacts,
             Settings, SweepInputs, check_runs,
@@ -191,12 +192,20 @@ impl Sweep {
         let _working = Working::new();
         member.set_active(true);
 
+        let id = member.plan().id();
+        let mut waits = member.net().zip(venue.network.as_ref()).map(|(net, (.., runtime))| {
+            let _runtime = runtime.enter();
+            WaitWatch::start(env, Lookout::beside(env, net, Some(id)), id)
+        });
         let mut reporter = Reporter::default();
         // How many models are on their way, and since when.
         let mut delivery: Option<(usize, Instant)> = None;
         loop {
             if let Some(comparison) = reporter.update(&member, sink) {
                 show(comparison);
+            }
+            if let Some(text) = waits.as_mut().and_then(WaitWatch::take_note) {
+                note(sink, text);
             }
             if let Some(error) = member.take_failure() {
                 return Err(error);
@@ -233,7 +242,11 @@ impl Sweep {
         let best = member.best().map(|run| member.local_model(run, Which::Best).ok_or_else(lost));
         let comparison = reporter.into_comparison().ok_or(Cancelled)?;
         Catalogue::of(env).amend(&self.entry(member.plan(), venue), |entry| entry.percent = 100);
-        Ok((comparison, best.transpose()?.transpose()?))
+        let best = best.transpose()?.transpose()?;
+        if let Some((network, _, runtime)) = &venue.network {
+            runtime.block_on(send_receipt(env, network, id));
+        }
+        Ok((comparison, best))
     }
 
     fn entry(&self, plan: &Plan, venue: &Venue<'_>) -> Entry {

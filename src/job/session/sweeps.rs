@@ -5,7 +5,7 @@ use std::{ops::ControlFlow, path::PathBuf, sync::Arc};
 use ffp2p_proto::Hash;
 use tokio::time::sleep;
 
-use super::{Frontend, Next, Session, SessionError};
+use super::{Frontend, Next, Session};
 use crate::{
     events::{Event, EventSink, Note, Topic, notes::note},
     model::Which,
@@ -17,10 +17,7 @@ use crate::{
             Member, MemberOptions, Place, Plan, Purpose, Reporter, Saved, looking::fetch_plan,
         },
     },
-    store::kept::{
-        catalogue::{Entry, Role, Storage},
-        helped::HelpedRuns,
-    },
+    store::kept::catalogue::{Entry, Role, Storage},
 };
 
 /// Why a machine leaves a sweep.
@@ -123,19 +120,10 @@ impl<F: Frontend> Session<F> {
         }
 
         let needed = plan.checkpoint_bytes().saturating_add(plan.data_bytes());
-        let space = if self.is_helper() { self.options.helper_space } else { u64::MAX };
-        let room = space.checked_sub(needed).ok_or(SessionError::NoSpace { needed, space })?;
-        let entry =
-            self.catalogue.record(Entry { role: Role::Helped, ..self.sweep_entry(plan) }, None);
-        let room = Saved::prune_helped(&self.env, plan.id(), room);
-        if let Some(helped) = HelpedRuns::of(&self.env).filter(|_| self.is_helper()) {
-            for old in helped.prune(&entry, room) {
-                note(
-                    sink,
-                    format!("removed this machine's copy of run {}, to make room", old.run.short()),
-                );
-            }
-        }
+        let entry = Entry { role: Role::Helped, ..self.sweep_entry(plan) };
+        let room = self.room_beside(&entry, needed)?;
+        let entry = self.catalogue.record(entry, None);
+        self.prune(&entry, Saved::prune_helped(&self.env, plan.id(), room), sink);
         Ok(())
     }
 
@@ -218,7 +206,6 @@ impl<F: Frontend> Session<F> {
             let Some(entry) = followed.iter().find(|entry| entry.run == plan.id()) else {
                 continue;
             };
-            // Without its request, its allow list would be lost too.
             if !self.is_asked_for(plan.id()) || !entry.scope.shares_store_with(&self.scope()) {
                 continue;
             }

@@ -28,8 +28,8 @@ use crate::{
     store::{
         Audience, StoreError,
         kept::{
-            catalogue::{Entry, Role, Scope},
-            helped::HelpedRuns,
+            catalogue::{Catalogue, Entry, Role, Scope},
+            helped::{HelpedRuns, is_owed},
         },
     },
 };
@@ -138,10 +138,17 @@ impl Saved {
                 .map_or(u64::MAX, |plan| plan.checkpoint_bytes().saturating_add(plan.data_bytes()));
             match room.checked_sub(bytes).filter(|_| count <= MAX_HELPED) {
                 Some(rest) => room = rest,
+                None if old.is_owed(env) => room = room.saturating_sub(bytes),
                 None => old.delete(env, true),
             }
         }
         room
+    }
+
+    /// Whether the machine that asked for this sweep has yet to fetch its result.
+    fn is_owed(&self, env: &Env) -> bool {
+        let Some(plan) = self.plan() else { return false };
+        Catalogue::of(env).read().runs().any(|entry| entry.run == plan.id() && is_owed(env, entry))
     }
 
     /// Deletes the data sets that a helper has fetched for this sweep, unless another run needs them.

@@ -45,7 +45,6 @@ pub(super) fn train(
 ) -> Result<Set, Stop> {
     let Some((network, protocol)) = &shared.options.network else { return Err(Stop::Yielded) };
     let id = shared.plan.team_id(number);
-    shared.env.requests().follow(id, shared.plan.id());
     let mut network: Config = network.clone();
     aim(&mut network, id);
 

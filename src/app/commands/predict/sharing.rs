@@ -14,6 +14,7 @@ use crate::{
             error::CommandError,
             signals::{self, Signals},
         },
+        view,
     },
     env::Env,
     events::progress::Gauge,
@@ -26,7 +27,8 @@ use crate::{
         Announcement, NodeError,
         description::preparation::prediction_announcement,
         features::{PhotoOwner, ServedModel},
-        joining::network::Online,
+        joining::network::{Online, as_visitor},
+        lifecycle::{lookout::Lookout, waiting::report_waits},
     },
     store::kept::catalogue::Catalogue,
     text::shown_path,
@@ -106,6 +108,8 @@ impl Sharing {
         let name = args.name.clone().unwrap_or_else(|| job_name(&args.files[0]));
         let stamp = Catalogue::of(env).begin_prediction();
         let job = prediction_announcement(name);
+        let lookout = runtime.block_on(Lookout::open(env, &as_visitor(network.clone())))?;
+        runtime.spawn(report_waits(env.clone(), lookout, job.id, |text| view::remark(&text)));
         let announcement = runtime.block_on(async {
             Announcement::start(env, &network, job, Some(stamp), Some(Arc::clone(&owner)), gauge)
                 .on_withdrawal(|| signals::exit())
