@@ -55,7 +55,7 @@ pub(crate) fn notes_on_earlier_run(catalogue: &Catalogue, new: &Entry) -> Vec<St
     };
     let stop = format!("`ffp2p stop --run {id}` withdraws the earlier one from them");
     notes.push(if is_wanted && !is_finished && new.access.is_some() {
-        format!("{fate}. Helpers turn to this run, and {stop}")
+        format!("{fate}. Once its command has ended, helpers turn to this run; {stop}")
     } else if is_wanted && !earlier.members.is_empty() {
         format!("{fate}. Helpers keep their copies; {stop}")
     } else {
