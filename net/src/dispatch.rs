@@ -568,8 +568,8 @@ impl Duties {
                 self.connections.heard(&from, Instant::now());
                 let peers = self.connections.peers();
                 let Relayed { acceptance, has_missed_us } = match peers.get(&from) {
-                    Some(peer) if !self.refused.contains_key(&from) => {
-                        self.nodes.on_gossip(&mut self.io, peers, peer, &message)
+                    Some(_) if !self.refused.contains_key(&from) => {
+                        self.nodes.on_gossip(&mut self.io, peers, &message)
                     }
                     _ => Relayed::only(MessageAcceptance::Ignore),
                 };

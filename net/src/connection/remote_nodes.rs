@@ -103,14 +103,8 @@ impl RemoteNodes {
         self.all.iter().map(|(id, remote)| (*id, remote.run)).collect()
     }
 
-    /// Takes over the nodes that the peers list, and emits their events. A peer that our run does not `admit` has no member.
-    pub(crate) fn update(
-        &mut self,
-        io: &mut NodeIo<'_>,
-        peers: &Peers,
-        admits: impl Fn(&Peer) -> bool,
-        now: Instant,
-    ) -> Changes {
+    /// Takes over the nodes that the peers list, and emits their events.
+    pub(crate) fn update(&mut self, io: &mut NodeIo<'_>, peers: &Peers, now: Instant) -> Changes {
         let mut changes = Changes::default();
         let mut listed = BTreeSet::new();
         self.endpoints = peers.greeted().map(|(id, peer)| (peer.key(), *id)).collect();
@@ -118,9 +112,6 @@ impl RemoteNodes {
         for (&peer_id, peer) in peers.greeted() {
             for node in peer.nodes() {
                 let is_member = self.run.is_some() && node.run == self.run;
-                if is_member && !admits(peer) {
-                    continue;
-                }
                 let id = node.slot.node(peer.key());
                 let remote = self.all.entry(id).or_insert_with(|| {
                     let address = NodeAddress { peer: peer_id, slot: node.slot };

@@ -45,7 +45,7 @@ impl Told {
         let mut room = MAX_RECORD_BYTES;
         let mut records = Vec::new();
         let mut has_news = false;
-        for run in runs.filter(|run| nodes.admits(Some(*run), peer)) {
+        for run in runs {
             let bytes = nodes.requests().to_bytes(run);
             let hash = Hash::of(&bytes);
             if bytes.len() > room || self.records.insert(run, hash).is_some() || bytes.is_empty() {
@@ -59,7 +59,6 @@ impl Told {
             }
         }
 
-        listed.retain(|node| node.run.is_none_or(|run| self.records.contains_key(&run)));
         let is_helper = peer.presence().is_some_and(|presence| presence.offer.is_some());
         for node in &mut listed {
             if !is_helper || node.run.is_some_and(|run| peer.stays_in(run)) {

@@ -19,14 +19,14 @@ use libp2p::core::Transport as _;
 use libp2p::core::transport::timeout::{TransportTimeout, TransportTimeoutError};
 use libp2p::core::upgrade::Version;
 use libp2p::gossipsub::{
-    IdentTopic, IdentityTransform, MaxCountSubscriptionFilter, MessageAuthenticity,
-    PeerScoreParams, PeerScoreThresholds, TopicHash, TopicSubscriptionFilter, ValidationMode,
+    IdentTopic, IdentityTransform, MaxCountSubscriptionFilter, MessageAuthenticity, TopicHash,
+    TopicSubscriptionFilter, ValidationMode,
 };
 use libp2p::identity::Keypair;
 use libp2p::request_response::ProtocolSupport;
 use libp2p::swarm::NetworkBehaviour;
 use libp2p::{
-    PeerId, Swarm, SwarmBuilder, connection_limits, gossipsub, identify, request_response, yamux,
+    Swarm, SwarmBuilder, connection_limits, gossipsub, identify, request_response, yamux,
 };
 
 use self::direct::Direct;
@@ -154,8 +154,6 @@ const GOSSIP_MEMORY: Duration = Duration::from_secs(60);
 
 const MAX_TOPIC_LEN: usize = 80;
 
-const MUTED_SCORE: f64 = -2.0;
-
 #[derive(Debug)]
 pub(crate) struct RunTopics;
 
@@ -168,10 +166,6 @@ impl TopicSubscriptionFilter for RunTopics {
 /// All peers learn our topics, so a topic does not reveal its run.
 pub(crate) fn topic(run: Hash) -> IdentTopic {
     IdentTopic::new(format!("ffp2p/2/{}", Hash::of(&run.0)))
-}
-
-pub(crate) fn set_muted(gossip: &mut Gossip, peer: &PeerId, is_muted: bool) {
-    gossip.set_application_score(peer, if is_muted { MUTED_SCORE } else { 0.0 });
 }
 
 fn gossip(key: &Keypair) -> Result<Gossip, String> {
@@ -200,24 +194,5 @@ fn gossip(key: &Keypair) -> Result<Gossip, String> {
         max_subscriptions_per_request: 2 * MAX_NODES,
     };
     let author = MessageAuthenticity::Signed(key.clone());
-    let mut gossip = Gossip::new_with_subscription_filter(author, config, filter)?;
-
-    let weights = PeerScoreParams {
-        app_specific_weight: 1.0,
-        ip_colocation_factor_weight: 0.0,
-        behaviour_penalty_weight: 0.0,
-        slow_peer_weight: 0.0,
-        retain_score: Duration::ZERO,
-        ..PeerScoreParams::default()
-    };
-    let thresholds = PeerScoreThresholds {
-        gossip_threshold: MUTED_SCORE / 2.0,
-        publish_threshold: MUTED_SCORE / 2.0,
-        // The subscriptions of a muted peer still count, for the next run.
-        graylist_threshold: 2.0 * MUTED_SCORE,
-        opportunistic_graft_threshold: 0.0,
-        ..PeerScoreThresholds::default()
-    };
-    gossip.with_peer_score(weights, thresholds)?;
-    Ok(gossip)
+    Ok(Gossip::new_with_subscription_filter(author, config, filter)?)
 }

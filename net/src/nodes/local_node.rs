@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::config::RunInfo;
-use crate::connection::peers::{Peer, Peers};
+use crate::connection::peers::Peers;
 use crate::connection::remote_nodes::RemoteNodes;
 use crate::discovery::address_book::AddressBook;
 use crate::error::FetchError;
@@ -278,10 +278,10 @@ impl LocalNode {
         self.remotes.on_ping(&self.port.on(io), peer, round_trip);
     }
 
-    pub(super) fn update(&mut self, io: &mut Io, peers: &Peers, admits: impl Fn(&Peer) -> bool) {
+    pub(super) fn update(&mut self, io: &mut Io, peers: &Peers) {
         let io = &mut self.port.on(io);
         let now = Instant::now();
-        let changes = self.remotes.update(io, peers, admits, now);
+        let changes = self.remotes.update(io, peers, now);
         for node in changes.gone {
             self.outbound.on_gone(io, node);
         }

@@ -1,6 +1,4 @@
 //! The nodes of one endpoint. They come and go with runs and downloads, and share its connections.
-//!
-//! Rule: all traffic of a run passes through here, and none of it reaches a machine that the run does not admit.
 
 pub(crate) mod local_node;
 
@@ -34,21 +32,10 @@ use crate::wire::node_id::Slot;
 const MAX_PROBLEMS: usize = 16;
 const MAX_PROBLEM_AGE: Duration = Duration::from_mins(10);
 
-/// Decides who may take part in a run.
-struct Gate {
-    machine: MachineId,
-    requests: RunRequests,
-}
-
-impl Gate {
-    fn admits(&self, run: Option<Hash>, peer: &Peer) -> bool {
-        run.is_none_or(|run| self.requests.admits(run, self.machine, peer.machine()))
-    }
-}
-
 pub(crate) struct Nodes {
     all: BTreeMap<Slot, LocalNode>,
-    gate: Gate,
+    machine: MachineId,
+    requests: RunRequests,
     archive: ArchiveSource,
     problems: VecDeque<(Instant, Event)>,
     offer: Option<Offer>,
@@ -60,7 +47,8 @@ impl Nodes {
     pub(crate) fn new(machine: MachineId, requests: RunRequests) -> Self {
         Self {
             all: BTreeMap::new(),
-            gate: Gate { machine, requests },
+            machine,
+            requests,
             archive: Arc::new(|_| Arc::new(NoBlobs)),
             problems: VecDeque::new(),
             offer: None,
@@ -69,15 +57,11 @@ impl Nodes {
     }
 
     pub(crate) fn machine(&self) -> MachineId {
-        self.gate.machine
+        self.machine
     }
 
     pub(crate) fn requests(&self) -> &RunRequests {
-        &self.gate.requests
-    }
-
-    pub(crate) fn admits(&self, run: Option<Hash>, peer: &Peer) -> bool {
-        self.gate.admits(run, peer)
+        &self.requests
     }
 
     /// A number that grows whenever the nodes or the requests change.
@@ -195,10 +179,10 @@ impl Nodes {
         }
     }
 
-    /// Merges the requests in a peer's presence. A machine that a run refuses has no say in it.
+    /// Merges the requests in a peer's presence.
     pub(crate) fn take_records(&self, peer: &Peer, is_wanted: impl Fn(Hash) -> bool) {
         for (run, records) in peer.presence().into_iter().flat_map(|presence| &presence.records) {
-            if is_wanted(*run) && self.admits(Some(*run), peer) {
+            if is_wanted(*run) {
                 self.requests().merge(*run, records);
             }
         }
@@ -206,17 +190,11 @@ impl Nodes {
 
     /// Updates each node's view of its peers. Call it after any change of the nodes, the peers or the requests.
     pub(crate) fn update(&mut self, io: &mut Io, peers: &Peers) {
-        for (id, peer) in peers.iter() {
-            let is_refused = self.all.values().any(|node| !self.admits(node.listed().run, peer));
-            behaviour::set_muted(&mut io.swarm.behaviour_mut().gossip, id, is_refused);
-        }
-
         for node in self.all.values_mut() {
-            let run = node.listed().run;
-            if let Some(run) = run {
-                self.gate.requests.pin(run);
+            if let Some(run) = node.listed().run {
+                self.requests.pin(run);
             }
-            node.update(io, peers, |peer| self.gate.admits(run, peer));
+            node.update(io, peers);
         }
     }
 
@@ -236,7 +214,7 @@ impl Nodes {
             return blob_serving::serve(&archive, io, lookup, peer.key(), Arc::default(), channel);
         }
 
-        match self.all.get_mut(&to).filter(|node| self.gate.admits(node.listed().run, peer)) {
+        match self.all.get_mut(&to) {
             Some(node) => node.on_request(io, peers, Sender { peer, slot: from }, request, channel),
             None => io.respond(channel, Answer::OtherRun),
         }
@@ -251,9 +229,7 @@ impl Nodes {
         to: Slot,
         note: Note,
     ) {
-        if let Some(node) = self.all.get_mut(&to)
-            && self.gate.admits(node.listed().run, sender.peer)
-        {
+        if let Some(node) = self.all.get_mut(&to) {
             node.on_note(io, peers, id, sender, note);
         }
     }
@@ -263,14 +239,11 @@ impl Nodes {
         &mut self,
         io: &mut Io,
         peers: &Peers,
-        neighbour: &Peer,
         message: &gossipsub::Message,
     ) -> Relayed {
         let mut relayed = Relayed::only(MessageAcceptance::Ignore);
         for node in self.all.values_mut() {
-            if node.remotes().topic() == Some(&message.topic)
-                && self.gate.admits(node.listed().run, neighbour)
-            {
+            if node.remotes().topic() == Some(&message.topic) {
                 relayed = node.on_gossip(io, peers, message);
             }
         }

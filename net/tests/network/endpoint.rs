@@ -1,4 +1,4 @@
-//! Nodes that share an endpoint, and the allow list that travels with a run.
+//! Nodes that share an endpoint.
 
 use ffp2p_net::{Config, Endpoint, Event, RunRequests};
 

@@ -472,6 +472,8 @@ pub struct ForgetArgs {
     /// Include your projects, with everything in them; photos from the camera have no other copy
     #[arg(long)]
     pub(crate) projects: bool,
+    #[command(flatten)]
+    pub(crate) network: NetworkArgs,
 }
 
 /// `ffp2p open`

@@ -5,7 +5,7 @@ use std::{ops::RangeInclusive, time::Duration};
 use ffp2p_net::Config;
 use ffp2p_proto::{
     Hash,
-    selection::{Facts, Liveness, Selection, select},
+    selection::{Facts, Liveness, Selection, select, select_without_guessing},
 };
 
 use super::discovery::{Discovery, FoundRun};
@@ -62,6 +62,11 @@ impl Candidate {
 
     pub(crate) fn is_offered(&self) -> bool {
         self.past.as_ref().is_some_and(|past| !past.holders.is_empty())
+    }
+
+    /// Whether no machine is in it, and helpers mean to return.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.live.is_none() && self.past.as_ref().is_some_and(PastRun::is_waiting)
     }
 
     /// The percentage at which the run was stopped.
@@ -170,7 +175,7 @@ impl<'a> Candidates<'a> {
         // Only a demonstration is signed for and not recorded as asked.
         let signed = requests
             .get(&self.network.machine.id().key())
-            .filter(|own| !own.is_withdrawn && entries.is_empty());
+            .filter(|own| own.stands() && entries.is_empty());
         let asked = stamp_as(Role::Asked).or(signed.map(|own| own.stamp));
         let joined = stamp_as(Role::Joined);
         let entry =
@@ -303,6 +308,26 @@ impl<'a> Candidates<'a> {
 
     /// The run that is meant, among those with the name or id prefix that is `asked`.
     pub(crate) fn select(&self, asked: Option<&str>) -> Result<Option<Candidate>, JoinError> {
+        self.select_by(asked, |runs| select(&Vec::from_iter(runs.iter().map(|run| &run.facts))))
+    }
+
+    /// As [`Self::select`], but it refuses to choose among other people's runs.
+    pub(crate) fn select_without_guessing(
+        &self,
+        asked: Option<&str>,
+    ) -> Result<Option<Candidate>, JoinError> {
+        self.select_by(asked, |runs| {
+            select_without_guessing(&Vec::from_iter(
+                runs.iter().map(|run| (run.name.as_deref(), &run.facts)),
+            ))
+        })
+    }
+
+    fn select_by(
+        &self,
+        asked: Option<&str>,
+        rule: impl Fn(&[&Candidate]) -> Selection,
+    ) -> Result<Option<Candidate>, JoinError> {
         let mut meant: Vec<_> = self.iter().filter(|run| run.is_meant(asked)).collect();
         let is_named = |run: &&Candidate| asked.is_none() || run.name.as_deref() == asked;
         if meant.iter().any(is_named) {
@@ -310,7 +335,7 @@ impl<'a> Candidates<'a> {
         }
 
         let needs_more_digits = meant.iter().any(|run| !is_named(run) && run.run != meant[0].run);
-        match select(&Vec::from_iter(meant.iter().map(|run| &run.facts))) {
+        match rule(&meant) {
             Selection::Nothing => Ok(None),
             Selection::One(at) if !needs_more_digits => Ok(Some(meant[at].clone())),
             Selection::One(_) | Selection::Ambiguous => Err(JoinError::Several(format!(
@@ -328,7 +353,12 @@ pub(crate) fn list(mut runs: Vec<&Candidate>) -> String {
         .take(MAX_LISTED)
         .map(|run| {
             let own = if run.is_own() { ", asked for on this machine" } else { "" };
-            let state = if run.is_working() { ", unfinished" } else { "" };
+            let starter = run.facts.requests.first().and_then(|request| request.name.as_ref());
+            let own = match starter {
+                Some(name) if !run.is_own() => &format!(", on {name}"),
+                _ => own,
+            };
+            let state = if run.is_working() || run.is_waiting() { ", unfinished" } else { "" };
             format!("\n{}{own}{state}", run.in_words(Duration::ZERO))
         })
         .collect()

@@ -256,7 +256,10 @@ impl Lan {
             awaits_start: true,
             check: &|_| Ok(()),
         };
-        export(Env::process(), &as_visitor(self.network.clone()), query, &mut sink).await
+        let network = as_visitor(self.network.clone());
+        let exported = export(Env::process(), &network, query, &mut sink).await?;
+        exported.send_receipt(Env::process(), &network).await;
+        Ok(exported.model)
     }
 
     /// Opens the run's store, records the run, and starts its node. `own` is `None` for a run that is joined.

@@ -189,7 +189,7 @@ pub(crate) fn record_run(
 ) -> Entry {
     let entry = catalogue.record(entry, ticket);
     if asks {
-        env.requests().ask(entry.network_id, &network.machine, entry.stamp);
+        env.requests().ask(entry.network_id, &network.machine, entry.stamp, &network.name);
     }
     catalogue.sync_requests(&entry, env.requests());
     entry

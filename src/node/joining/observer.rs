@@ -321,6 +321,11 @@ impl Observer {
         self.state.has_fit_files(node)
     }
 
+    /// The machine of each connected node.
+    pub(crate) fn machines(&self) -> BTreeMap<NodeId, ffp2p_proto::requests::MachineKey> {
+        self.net.machines()
+    }
+
     pub(crate) fn traffic(&self) -> Traffic {
         self.net.traffic()
     }

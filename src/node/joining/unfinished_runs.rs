@@ -12,7 +12,7 @@ use crate::{
         Audience, KeptRun, Origin, StateDir,
         kept::{
             listing::{kept_as_text, kept_runs},
-            requests::is_stopped,
+            requests::{had_allow_list, is_stopped},
             summary::Summary,
         },
     },
@@ -33,6 +33,7 @@ fn is_resumable(run: &KeptRun) -> bool {
         && !run.is_complete()
         && run.spec.is_trainable_here()
         && !is_stopped(run)
+        && !had_allow_list(run)
         && !is_default(&run.spec)
         && !run.last_used().elapsed().is_ok_and(|age| age > MAX_AGE)
 }

@@ -7,8 +7,12 @@ use crate::{
     app::{
         cli::{JoinArgs, NodeArgs},
         commands::shared::{
-            access::until_enter, backbone::require_backbones_of_run, error::CommandError,
-            event_sinks::event_sinks, run_notes::RunNotes, signals::Signals,
+            access::until_enter,
+            backbone::require_backbones_of_run,
+            error::CommandError,
+            event_sinks::event_sinks,
+            run_notes::RunNotes,
+            signals::{self, Signals},
         },
         dashboard::Site,
         view::{self, keyboard},
@@ -131,6 +135,10 @@ impl Frontend for Terminal {
         self.signals.was_stopped()
     }
 
+    fn before_exit(&self, last_work: Box<dyn FnOnce() + Send>) {
+        signals::before_exit(last_work);
+    }
+
     fn unwatch(&self) {
         self.signals.unwatch();
     }
@@ -140,7 +148,9 @@ impl From<SessionError> for CommandError {
     fn from(error: SessionError) -> Self {
         match error {
             SessionError::Interrupted => Self::Interrupted,
-            SessionError::NoSpace { .. } => Self::Declined(error.to_string()),
+            SessionError::NoSpace { .. } | SessionError::OwesModels { .. } => {
+                Self::Declined(error.to_string())
+            }
         }
     }
 }
