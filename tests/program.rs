@@ -25,6 +25,7 @@ mod commands {
     mod models;
     mod orientation;
     mod pipes;
+    mod private_samples;
     mod real_sizes;
     mod screens;
     mod stores;

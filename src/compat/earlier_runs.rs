@@ -5,8 +5,9 @@
 use std::{cmp::Reverse, fs, path::Path};
 
 use crate::{
-    backbone::{causes_in_settings, initial_weights},
-    data::{Data, PRIVATE, kind_of},
+    backbone::{blob_of, causes_in_settings, initial_weights},
+    cache::models::kept_model,
+    data::{Data, PRIVATE, SplitRecord, kind_of},
     env::{Cancelled, Env},
     events::{EventSink, notes::note},
     ff::Delta,
@@ -18,7 +19,10 @@ use crate::{
             RunConfig,
             run_inputs::{on_given_data, read_given_files, run_on, with_local_start_model},
         },
-        prepare::{Compute, DataRequest, UnlessCancelled as _, Work as _, read_for, samples_of},
+        prepare::{
+            Compute, DataRequest, UnlessCancelled as _, Work as _, fine_tuning::late_fit::fit,
+            read_for, samples_of, trial::TrialError,
+        },
     },
 };
 
@@ -141,9 +145,16 @@ impl<'a> EarlierRuns<'a> {
         candidate: &Candidate<'_>,
         run: Run,
         sink: &mut dyn EventSink,
-    ) -> Option<Run> {
+    ) -> Result<Option<Run>, Cancelled> {
         if self.unfinished.iter().any(|kept| kept.spec == run.spec) {
-            return Some(run);
+            return Ok(Some(run));
+        }
+        // Today's specs list no samples, but the same flags on the same data mean that run.
+        if lists_samples(candidate.begun)
+            && let Some(run) = run_on(self.env, candidate.begun, run.data, self.config)
+            && self.has_quick_model(&run)?
+        {
+            return Ok(Some(run));
         }
 
         let id = candidate.begun.run_id().short();
@@ -152,7 +163,22 @@ impl<'a> EarlierRuns<'a> {
             "run {id} of an earlier version has other inputs, so today's defaults apply; to skip this check next time, use {way}"
         );
         note(sink, message);
-        None
+        Ok(None)
+    }
+
+    /// Whether a run has any quick model that it needs. A late one is fitted now, because no fresh run makes it.
+    fn has_quick_model(&self, run: &Run) -> Result<bool, Cancelled> {
+        let env = self.env;
+        if run.spec.baseline().is_none() || baseline_file(env, &run.spec).is_some() {
+            return Ok(true);
+        }
+        let inputs = run.spec.late_fit_inputs().and_then(|id| kept_model(env, blob_of(id)));
+        let Some(inputs) = inputs else { return Ok(false) };
+        match fit(env, run, &inputs, &env.pool(), &|_, _, _| env.check()) {
+            Ok(_) => Ok(true),
+            Err(TrialError::Failed) => Ok(false),
+            Err(TrialError::Cancelled) => Err(Cancelled),
+        }
     }
 
     /// Tells the user of a begun run that is continued in place of a fresh one.
@@ -305,6 +331,7 @@ impl<'a> EarlierRuns<'a> {
                 && let Some(run) = on_given_data(self.env, spec, fresh, self.config, sink)?
                 && let Some(run) = run.with(self.config.settings.clone())
                 && run.spec == *spec
+                && (!lists_samples(spec) || self.has_quick_model(&run)?)
             {
                 return Ok(Some(run));
             }
@@ -353,6 +380,11 @@ fn is_of_other_version(run: &Origin) -> bool {
 
 fn defaults_of(run: &Origin) -> Option<DefaultsVersion> {
     DefaultsVersion::of_program(run.version.as_deref()?)
+}
+
+/// Whether it has the record of training samples that versions 0.6 to 0.8 put into a spec.
+fn lists_samples(spec: &Spec) -> bool {
+    spec.split_record().is_some_and(SplitRecord::has_samples)
 }
 
 fn has_pixels(spec: &Spec) -> bool {

@@ -232,6 +232,7 @@ impl Spec {
         let backbone = data.backbone().cloned();
         self.form.conventions = Conventions { backbone, ..data.conventions().clone() };
         self.form.conventions.record_samples(data.sample_kind(), background);
+        self = self.without_samples();
         if self.placement == Placement::Federated {
             let is_split_here = has_listed_samples(data.id());
             self.form.conventions.edit(|details| {
@@ -239,6 +240,14 @@ impl Spec {
                 details.split = record.map(|record| record.shared_part().into());
             });
         }
+        self
+    }
+
+    /// This spec without the record of training samples that versions 0.6 to 0.8 stored in it.
+    pub(crate) fn without_samples(mut self) -> Self {
+        self.edit(|details| {
+            details.split = details.split.take().map(|record| record.without_samples().into());
+        });
         self
     }
 

@@ -105,6 +105,8 @@ pub fn train(
     options: TrainOptions,
     sink: &mut dyn EventSink,
 ) -> Result<Model, TrainError> {
+    #[cfg(feature = "net")]
+    super::prepare::record_seen(Env::process(), run);
     train_in(Env::process(), run, options, sink)
 }
 

@@ -137,7 +137,7 @@ pub struct Details {
     /// Chapters by which adaptive negatives lag, besides one for each layer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub extra_lag: Option<u16>,
-    /// How the samples were split, and which ones the model has seen. Versions up to 0.5.0 did not record it.
+    /// How the samples were split. Only a set that was read here also lists them. Versions up to 0.5.0 did not record it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub split: Option<Box<SplitRecord>>,
     /// Settings that this package does not read, by name.

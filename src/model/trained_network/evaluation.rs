@@ -25,7 +25,10 @@ impl Model {
         if data.has_id(&self.spec.data) {
             return None;
         }
-        data.split_by(self.spec.split_plan()).filter(|own| own.has_id(&self.spec.data))
+        let spec = &self.spec;
+        #[cfg(feature = "net")]
+        let spec = &crate::cache::seen::with_samples(Env::process(), spec);
+        data.split_by(spec.split_plan()).filter(|own| own.has_id(&spec.data))
     }
 
     /// Scores the classifiers on the test samples of `data`, whose labels stand for the classes of

@@ -260,7 +260,9 @@ impl Model {
 
     pub(super) fn member_metadata(&self) -> Vec<(&'static str, String)> {
         let Some(quick) = self.network.second_member() else { return Vec::new() };
-        let mut entries = vec![(SPEC, String::from_utf8_lossy(&quick.spec).into_owned())];
+        let Ok(spec) = Spec::from_file(&quick.spec) else { return Vec::new() };
+        let spec = String::from_utf8_lossy_owned(spec.without_samples().canonical());
+        let mut entries = vec![(SPEC, spec)];
         if let Some(target) = self.tuned_target() {
             entries.push((TUNED_TARGET, serde_json::to_string(target).unwrap_or_default()));
         }

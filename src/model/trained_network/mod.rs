@@ -250,6 +250,12 @@ impl Model {
         }
         let quick = self.quick_member();
         format.check_with(&self.spec, self.is_ensemble()).map_err(io)?;
+        // The file may replace the only copy of an earlier version's record.
+        #[cfg(feature = "net")]
+        for spec in self.specs() {
+            crate::cache::seen::keep_split(env, &spec, spec.split_record());
+        }
+
         let network = &self.network;
         let mut metadata = self.metadata(&self.hash().to_string());
         if format.is_complete() {
@@ -300,15 +306,15 @@ impl Model {
         Some(path)
     }
 
-    /// The file's metadata. They are equal on all peers, so that equal models are equal files.
+    /// The file's metadata. They are equal on all peers, so that equal models are equal files, and name no sample.
     fn metadata(&self, hash: &str) -> BTreeMap<String, String> {
-        let spec = String::from_utf8_lossy_owned(self.spec.canonical());
+        let spec = self.spec.clone().without_samples();
         let form = &self.spec.form;
         let names = form.names(self.spec.network.classes);
         let mut entries = vec![
             ("format", "pt".to_owned()),
-            ("ffp2p.spec", spec),
-            ("ffp2p.run", self.spec.run_id().to_string()),
+            ("ffp2p.spec", String::from_utf8_lossy_owned(spec.canonical())),
+            ("ffp2p.run", spec.run_id().to_string()),
             ("ffp2p.model", hash.to_owned()),
             ("ffp2p.image", format!("{}x{}x{}", form.channels, form.height, form.width)),
             ("ffp2p.classes", serde_json::to_string(&names).unwrap_or_default()),

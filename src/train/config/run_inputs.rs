@@ -21,9 +21,8 @@ use crate::{
     train::prepare::{self, UnlessCancelled as _},
 };
 
-/// Records the flags with the run, so that they find it again under other defaults, and its training samples.
-pub(crate) fn record_start(env: &Env, disk: Option<&Disk>, config: &RunConfig, run: &Run) {
-    prepare::record_seen(env, run);
+/// Records the flags with the run, so that they find it again under other defaults.
+pub(super) fn record_flags(disk: Option<&Disk>, config: &RunConfig) {
     if let Some(disk) = disk
         && let Err(error) = Origin::record(disk, &config.portable_flags())
     {

@@ -4,8 +4,7 @@ use std::path::Path;
 
 use super::{
     RunConfig,
-    run_inputs::record_start,
-    run_inputs::{cache_start_model, record_data_path},
+    run_inputs::{cache_start_model, record_data_path, record_flags},
 };
 use crate::{
     env::Env,
@@ -15,6 +14,7 @@ use crate::{
         Disk, StoreError, StoreUser,
         kept::opening::{OpenStore, open_store},
     },
+    train::prepare::record_seen,
 };
 
 /// When a start records something.
@@ -23,8 +23,6 @@ pub(crate) enum When {
     Never,
     /// If the run is kept in its default folder.
     InDefaultStore,
-    /// If the run is kept in any folder.
-    OnDisk,
     Always,
 }
 
@@ -37,8 +35,7 @@ pub(crate) struct Start<'a> {
     /// As `--store` takes it.
     pub(crate) store: Option<&'a Path>,
     pub(crate) user: StoreUser,
-    pub(crate) records_samples: When,
-    /// Whether the store gets the flags of `config` when the samples are recorded.
+    /// Whether the store gets the flags of `config`.
     pub(crate) records_flags: bool,
     pub(crate) records_data_path: When,
     pub(crate) caches_start_model: When,
@@ -60,11 +57,12 @@ impl Start<'_> {
         let applies = |when| match when {
             When::Never => false,
             When::InDefaultStore => disk.is_some() && self.store.is_none(),
-            When::OnDisk => disk.is_some(),
             When::Always => true,
         };
-        if applies(self.records_samples) {
-            record_start(env, if self.records_flags { disk } else { None }, self.config, run);
+        // The model does not know its samples, so even a run without a store records them.
+        record_seen(env, run);
+        if self.records_flags {
+            record_flags(disk, self.config);
         }
         if applies(self.records_data_path) {
             record_data_path(env, self.spec, self.config.data.as_deref());

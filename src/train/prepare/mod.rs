@@ -28,7 +28,7 @@ pub(crate) mod selection;
 mod session;
 mod standalone;
 mod tables;
-mod trial;
+pub(crate) mod trial;
 mod unseen;
 mod work;
 

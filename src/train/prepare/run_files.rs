@@ -5,12 +5,44 @@
 use super::{fallback::UnlessCancelled as _, request::DataRequest, work::Work};
 use crate::{
     backbone::{FeaturesError, PhotoStorage, pooled::Pooled},
-    data::{BackboneId, Data, Hints, PRIVATE, Rules, Source, SplitRule, Turn, kind_of},
+    cache::seen,
+    data::{BackboneId, Data, Hints, PRIVATE, Remark, Rules, Source, SplitRule, Turn, kind_of},
     spec::Spec,
 };
 
 /// The samples that the run `spec` makes of these files.
 pub(crate) fn samples_of(
+    work: &mut dyn Work<'_>,
+    spec: &Spec,
+    request: &DataRequest,
+) -> Result<Data, FeaturesError> {
+    // A continued run has kept the samples of its initial model out of its test split, and its spec does not list them.
+    let data = if request.hints.split == spec.split_plan() {
+        let plan = seen::with_samples(work.env(), spec).split_plan();
+        read_samples(work, spec, &request.with_split(plan))?
+    } else {
+        read_samples(work, spec, request)?
+    };
+    Ok(without_needless_doubt(spec, data))
+}
+
+/// A run's own test split needs no record to be trusted.
+fn without_needless_doubt(spec: &Spec, data: Data) -> Data {
+    let is_sound = spec.split_record().is_some_and(|record| !record.may_leak());
+    if !is_sound || !data.has_id(&spec.data) || !data.remarks().contains(&Remark::PossiblySeen) {
+        return data;
+    }
+
+    let mut remarks = data.remarks().to_vec();
+    remarks.retain(|remark| *remark != Remark::PossiblySeen);
+    let mut conventions = data.conventions().clone();
+    conventions.edit(|details| {
+        details.split = details.split.take().map(|record| record.with_leak(false).into());
+    });
+    data.with_remarks(remarks).with_conventions(conventions)
+}
+
+fn read_samples(
     work: &mut dyn Work<'_>,
     spec: &Spec,
     request: &DataRequest,

@@ -1,6 +1,6 @@
 //! Reads files for a model that exists, so that it is scored only on samples that it has not seen.
 //!
-//! Rule: where neither its spec nor the cache can tell, the set has a remark that the accuracy may be too high.
+//! Rule: where this machine has no record that can tell, the set has a remark that the accuracy may be too high.
 
 use std::{collections::BTreeSet, path::Path};
 
@@ -36,14 +36,16 @@ pub(crate) fn read_unseen(
         return samples_of(work, spec, &request.with_reading(Reading::TO_TEST)).map(Some);
     }
 
+    let spec = &seen::with_samples(work.env(), spec);
     let recorded = spec.split_record().and(seen_by(spec, false));
     let is_listed = recorded.as_ref().is_some_and(SeenSamples::is_complete);
     let cached =
         if is_listed { Default::default() } else { seen::recorded(work.env(), &spec.data) };
     // The usual split of changed files is no test for these.
     let is_strict = is_continued(spec) || spec.test_share() == Some(0.0);
-    let mut plan = request.hints.split.clone();
-    if !is_strict && (share.is_some() || is_listed) && has_listed_samples(&spec.data) {
+    let mut plan = SplitPlan { seen: spec.split_plan().seen, ..request.hints.split.clone() };
+    let is_compared = share.is_some() || is_listed || lacks_samples(spec);
+    if !is_strict && is_compared && has_listed_samples(&spec.data) {
         plan = SplitPlan { seen: recorded, overlap: Overlap::Report, ..plan };
     }
 
@@ -53,16 +55,24 @@ pub(crate) fn read_unseen(
     };
     // The cache knows which test samples a continued model of an earlier version has seen.
     let needs_cache = is_strict && spec.split_record().is_none() && !cached.is_empty();
-    let held_out =
-        match samples_of(work, spec, &request.with_split(plan.clone())).unless_cancelled()? {
-            Ok(data) if may_be_own(&data) && !needs_cache => {
-                let is_unchecked = data.is_held_out() && !data.has_id(&spec.data);
-                return Ok(if_tested(with_warning(data, is_unchecked || may_leak(spec))));
-            }
-            Ok(data) if !is_strict && !data.is_held_out() => return Ok(if_tested(data)),
-            read if !is_strict && share.is_some() => return read.map(if_tested),
-            read => read,
-        };
+    let mut first = samples_of(work, spec, &request.with_split(plan.clone())).unless_cancelled()?;
+    // Of a set with its own split, only the test samples were read. A pretrained network might take hours for the others.
+    if lacks_samples(spec)
+        && spec.pretrained_weights().is_none()
+        && first.as_ref().is_ok_and(|data| !data.is_held_out() && !data.has_id(&spec.data))
+        && let Some(own) = own_set(work, spec, request)?
+    {
+        first = Ok(own);
+    }
+    let held_out = match first {
+        Ok(data) if may_be_own(&data) && !needs_cache => {
+            let is_unchecked = data.is_held_out() && !data.has_id(&spec.data);
+            return Ok(if_tested(with_warning(data, is_unchecked || may_leak(spec))));
+        }
+        Ok(data) if !is_strict && !data.is_held_out() => return Ok(if_tested(data)),
+        read if !is_strict && share.is_some() => return read.map(if_tested),
+        read => read,
+    };
 
     let is_own = held_out.as_ref().is_ok_and(may_be_own);
     let test_share = if is_own { Some(1.0) } else { share.or(Some(1.0)) };
@@ -95,6 +105,7 @@ pub(super) fn read_to_continue(
     initial: &Spec,
 ) -> Result<Data, FeaturesError> {
     let settings = &config.settings;
+    let initial = &seen::with_samples(work.env(), initial);
     let is_lossless = settings.is_federated() || settings.jpeg_photos == Some(false);
     let lossless = is_lossless.then(|| initial.without_jpeg_photos());
     let initial = lossless.as_ref().unwrap_or(initial);
@@ -125,8 +136,27 @@ pub(super) fn read_to_continue(
     if may_compare && !has_record {
         request.hints.seen = seen::recorded(work.env(), &initial.data).into();
     }
-    let seen = seen_by(initial, !request.hints.seen.is_empty());
+    let mut seen = seen_by(initial, !request.hints.seen.is_empty());
+    if lacks_samples(initial)
+        && !is_continued(initial)
+        && let Some(own) = own_set(work, initial, &request)?
+    {
+        seen = record_of(&own).map(SplitRecord::seen).or(seen);
+    }
     samples_of(work, initial, &request.with_split(SplitPlan::new(SplitRule::Stable, seen)))
+}
+
+/// A model's whole data set, if these are the very files that it was trained on. They tell as much as its record.
+fn own_set(
+    work: &mut dyn Work<'_>,
+    spec: &Spec,
+    request: &DataRequest,
+) -> Result<Option<Data>, FeaturesError> {
+    let reading =
+        Reading { test_share: spec.test_share(), test_only: false, ..request.reading.clone() };
+    let request = request.with_reading(reading).with_split(spec.split_plan());
+    let data = samples_of(work, spec, &request).unless_cancelled()?;
+    Ok(data.ok().filter(|data| data.has_id(&spec.data)))
 }
 
 /// Marks a set whose split is fixed if its test may be too easy. Only the model's own set is known to have unseen test samples.
@@ -145,6 +175,16 @@ fn compared_by_id(data: Data, initial: &Spec, keeps_id: bool) -> Data {
 /// The record of a model's split, if its samples can be told apart.
 fn usable_record(spec: &Spec) -> Option<&SplitRecord> {
     if has_listed_samples(&spec.data) { spec.split_record() } else { None }
+}
+
+/// Whether a model's training samples were recorded, but not on this machine.
+fn lacks_samples(spec: &Spec) -> bool {
+    usable_record(spec).is_some_and(|record| !record.has_samples())
+}
+
+/// The record of the split of files that were read here.
+fn record_of(data: &Data) -> Option<&SplitRecord> {
+    data.conventions().details().split.as_deref()
 }
 
 /// Whether a run started from a model that may have seen its files, as pretrained weights have not.
@@ -186,6 +226,8 @@ fn with_warning(data: Data, may_leak: bool) -> Data {
 
 /// Caches the training samples of a run, and those of the model that it starts from.
 pub(crate) fn record_seen(env: &Env, run: &Run) {
+    seen::keep_split(env, &run.spec, record_of(&run.data));
+
     let mut samples: BTreeSet<Fingerprint> = run.data.fingerprints().into_iter().collect();
     if samples.is_empty() {
         return;
@@ -193,8 +235,9 @@ pub(crate) fn record_seen(env: &Env, run: &Run) {
 
     let start = run.start.as_ref().and_then(|start| Model::read(Path::new(""), &start.file).ok());
     if let Some(Model { spec, .. }) = start {
+        let spec = seen::with_samples(env, &spec);
         let earlier = seen::recorded(env, &spec.data);
-        // The cache is trusted to have whatever a spec had no room for.
+        // A set's record is trusted to have whatever that of a split had no room for.
         if earlier.is_empty() && seen_by(&spec, false).is_some_and(|seen| seen.is_truncated()) {
             return seen::forget(env, &run.spec.data);
         }

@@ -109,8 +109,8 @@ impl fmt::Display for Remark {
                 write!(f, "the model has seen {samples} in an earlier training, so the accuracy is too high")
             }
             Self::PossiblySeen => f.write_str(
-                "there is no full record of the samples that the model has seen in earlier training, so the \
-                 accuracy may be too high",
+                "there is no full record here of the model's earlier training samples, so ffp2p cannot tell whether \
+                 they are among the test samples, and the accuracy may be too high",
             ),
             Self::FewUnseen(count) => write!(
                 f,

@@ -7,6 +7,7 @@ use super::{
 };
 use crate::{
     backbone::{Fallback, MIN_SIGLIP_SIDE, default_weights},
+    cache::seen,
     data::{BackboneId, MAX_PHOTO_SIDE, PHOTO_SIDE},
     env::Env,
     events::{Event, Note, Topic},
@@ -269,7 +270,7 @@ fn quick_twin(env: &Env, config: &RunConfig, tuned: &Spec) -> Result<Run, SpecAr
     let mut work = Compute::new(env, &Request::new(config, Fallback::Allowed)?, &mut sink);
     // The same hints as before find the same entry in the cache.
     let request = DataRequest::from_flags(config, config.init.is_some().then_some(tuned))?;
-    let request = request.with_split(tuned.split_plan());
+    let request = request.with_split(seen::with_samples(env, tuned).split_plan());
     let features = features_beside(&mut work, tuned, &request, config.settings.features.as_ref())?;
     quick_run(work.session(), config, features)
 }

@@ -1,4 +1,6 @@
-//! How a set is to be split, and what a spec records of that.
+//! How a set is to be split, and what is recorded of that.
+//!
+//! Rule: a new spec has a record only [without its samples](SplitRecord::without_samples).
 
 use serde::{Deserialize, Serialize};
 
@@ -72,11 +74,35 @@ impl SplitRecord {
         Self { may_leak, ..self }
     }
 
-    /// The part on which the machines of a federated run agree. It says nothing about their samples.
+    /// The part that others may see: how the samples were split, and whether the run continues a model.
+    ///
+    /// Even the digest of a test split, or the end of a truncated list, could confirm a guess at one sample.
+    #[must_use]
+    pub fn without_samples(&self) -> Self {
+        Self {
+            rule: self.rule,
+            share: self.share.clone(),
+            inherited: self.inherited.as_ref().map(|_| SeenSamples::unknown()),
+            trained: None,
+            may_leak: self.may_leak,
+        }
+    }
+
+    /// Whether it has more than [`SplitRecord::without_samples`] leaves.
+    pub fn has_samples(&self) -> bool {
+        *self != self.without_samples()
+    }
+
+    /// Undoes [`SplitRecord::without_samples`], given the `whole` record.
+    #[must_use]
+    pub fn with_samples_of(self, whole: Self) -> Self {
+        Self { inherited: whole.inherited, trained: whole.trained, ..self }
+    }
+
+    /// The part on which the machines of a federated run agree, whatever their samples and records are.
     #[must_use]
     pub fn shared_part(self) -> Self {
-        let may_leak = self.inherited.as_ref().is_some_and(|seen| !seen.is_complete());
-        Self { share: None, trained: None, may_leak, ..self }
+        Self { share: None, may_leak: false, ..self.without_samples() }
     }
 
     /// The plan that gives the same split of the same files.

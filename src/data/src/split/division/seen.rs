@@ -1,8 +1,9 @@
-//! The samples that a model was trained on, in a form that fits its spec.
+//! The samples that a model was trained on, in a form of bounded size.
 //!
 //! A small set is listed in full. Of a large one, only the training samples at the positions of test samples are.
 //!
-//! The record is in the spec, so that any machine makes the same split.
+//! The record shows whether a given sample was trained on, so it stays on the machine that read the files.
+//! Specs of versions 0.6 to 0.8 contain it, and its bound is the room that they had.
 //!
 //! Rule: a training sample is never reported as unseen, unless the record says that it has gaps.
 
