@@ -107,7 +107,6 @@ impl Job {
             config: &config,
             store: self.store.as_deref(),
             user: StoreUser::Train,
-            records_samples: When::Always,
             records_flags: true,
             records_data_path: When::Never,
             caches_start_model: When::Never,

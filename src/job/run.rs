@@ -89,7 +89,7 @@ fn resume_or_prepare(
         && let Some(candidate) = earlier.with_earlier_defaults()
     {
         match prepare_with_best_weights(env, &candidate.config, notes, source, sink) {
-            Ok(run) => begun = earlier.confirm(&candidate, run, sink),
+            Ok(run) => begun = earlier.confirm(&candidate, run, sink)?,
             Err(error) if error.is_cancelled() => return Err(error),
             // Today's defaults may work where those of that version fail.
             Err(_) => {}

@@ -194,7 +194,6 @@ impl<F: Frontend> Session<F> {
             config: &self.given,
             store: self.options.job.store.as_deref(),
             user: StoreUser::Node,
-            records_samples: When::OnDisk,
             records_flags: selected.is_new,
             records_data_path: When::InDefaultStore,
             caches_start_model: When::InDefaultStore,

@@ -281,8 +281,7 @@ impl Lan {
             config: given.unwrap_or(&no_flags),
             store,
             user: StoreUser::Node,
-            records_samples: if given.is_some() { When::OnDisk } else { When::Never },
-            records_flags: true,
+            records_flags: given.is_some(),
             records_data_path: When::InDefaultStore,
             caches_start_model: When::Always,
         };

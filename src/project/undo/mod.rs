@@ -509,10 +509,10 @@ impl Project {
         forget_cached_models(env, &specs, &remaining);
         forget_photos(env, self.path());
         self.forget_texts(&specs);
-        let sets: Vec<_> = specs.into_iter().map(|spec| spec.data).collect();
-        for id in &sets {
-            seen::forget(env, id);
+        for spec in &specs {
+            seen::forget_run(env, spec);
         }
+        let sets: Vec<_> = specs.into_iter().map(|spec| spec.data).collect();
         forget_sets(env, &BTreeSet::new(), &sets);
         Ok(())
     }

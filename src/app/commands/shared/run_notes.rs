@@ -139,7 +139,9 @@ impl RunNotes {
         self.chance = Some(ChanceWatch::new(&run.spec));
         if run.data.shape().test == 0 {
             self.last.push(Note::new(NO_SCORE));
-        } else if run.spec.split_record().is_some_and(SplitRecord::may_leak) {
+        } else if run.spec.split_record().is_some_and(SplitRecord::may_leak)
+            || self.remarks.contains(&Remark::PossiblySeen)
+        {
             self.last.push(Note::new(Remark::PossiblySeen.to_string()));
         }
     }
