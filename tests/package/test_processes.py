@@ -116,7 +116,7 @@ def test_a_secret_is_on_no_command_line(houses):
         assert "horse" not in str(refusal.value)
 
 
-def test_a_shared_prediction_keeps_the_allow_list(houses, monkeypatch, capsys):
+def test_a_shared_prediction_keeps_the_settings_of_the_network(houses, monkeypatch, capsys):
     model = ffp2p.Regressor(epochs=1).fit(houses[["area"]], houses.price)
     # This program only says what it was given.
     Path("echo").write_text('#!/bin/sh\necho "$@" >words; exit 1\n')
@@ -124,11 +124,11 @@ def test_a_shared_prediction_keeps_the_allow_list(houses, monkeypatch, capsys):
     monkeypatch.setenv("FFP2P_PROGRAM", os.path.abspath("echo"))
     with pytest.raises(ffp2p.SettingsError, match="share=True"):
         model.predict(houses[["area"]], **{"share-texts": True})
-    model.set_params(share=True, allow="ours.txt", listen="127.0.0.1:0", **{"no-mdns": True})
+    model.set_params(share=True, listen="127.0.0.1:0", **{"no-mdns": True})
     with pytest.raises(ffp2p.Ffp2pError):
         model.predict(houses[["area"]], share_texts=True)
-    assert {"--allow=ours.txt", "--listen=127.0.0.1:0", "--no-mdns"} <= set(Path("words").read_text().split())
-    assert "only the machines in the allow list" in capsys.readouterr().err
+    assert {"--listen=127.0.0.1:0", "--no-mdns"} <= set(Path("words").read_text().split())
+    assert "only the machines that have the code" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("method", ["fit", "sweep"])
@@ -155,4 +155,4 @@ def test_a_helper_in_another_namespace_is_killed_and_the_model_is_the_same():
     words = ["unshare", "-rn", sys.executable, str(Path(__file__).with_name("room.py"))]
     done = subprocess.run(words, env=variables, capture_output=True, text=True, timeout=600, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "only the machines that have the secret" in done.stderr and "anybody on this network" in done.stderr
+    assert "only the machines that have the secret" in done.stderr and "that have the code" in done.stderr

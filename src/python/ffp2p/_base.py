@@ -27,7 +27,11 @@ from ._watcher import Watcher
 
 # These flags belong to the calls themselves.
 RESERVED = ("data", "out", "json", "dry_run", "vary", "alone")
-NETWORK_SETTINGS = ("peer", "swarm", "no_mdns", "rendezvous", "allow", "listen")
+NETWORK_SETTINGS = ("peer", "swarm", "no_mdns", "rendezvous", "listen")
+ALLOW_IS_GONE = (
+    "`allow` is gone, and this would share with the whole room; remove the other machines with `ffp2p room remove`, "
+    "then call set_params(allow=None)"
+)
 
 
 @contextmanager
@@ -52,7 +56,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
     ) -> None:
         """`settings` are the program's flags, such as `epochs=20`, `tune=True` or `time="5m"`.
 
-        With `share`, the machines that run `ffp2p join` help, and get the data; `secret` admits only those that have it.
+        With `share`, the machines of this one's room help, and get the data. A `secret` takes the place of its code.
         `n_jobs` limits the threads. `verbose` turns the line of progress on or off. `callback` gets each event.
         """
         self.share = share
@@ -74,6 +78,15 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         if name in self.__dict__.get("_settings", ()):
             return self._settings[name]
         raise AttributeError(f"{type(self).__name__!r} object has no attribute {name!r}")
+
+    def __getstate__(self) -> dict[str, Any]:
+        state = dict(super().__getstate__())
+        if "_model" in state and _model_file.lists_samples(self._model):
+            # An export leaves the record out.
+            with _scratch() as folder:
+                run("export", str(self._write_model(folder)), f"--out={folder / 'exported.safetensors'}")
+                state["_model"] = (folder / "exported.safetensors").read_bytes()
+        return state
 
     def get_params(self, deep: bool = True) -> dict[str, Any]:
         return {**super().get_params(deep), **self._settings}
@@ -126,7 +139,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         if path.suffix.lower() not in (".onnx", ".npz", ".html", ".htm"):
             with TemporaryDirectory(prefix=".ffp2p-", dir=path.resolve().parent) as beside:
                 whole = Path(beside, "model")
-                whole.write_bytes(_model_file.with_extras(self._model, self._extras()))
+                whole.write_bytes(_model_file.with_extras(path.read_bytes(), self._extras()))
                 shutil.copymode(path, whole)
                 whole.replace(path.resolve())
 
@@ -139,6 +152,10 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         return {"columns": self._columns, "keys": self._keys, "feature_names": feature_names}
 
     def _secret(self) -> str | None:
+        """The secret of a shared call, if it has one in place of the room's code."""
+        # An earlier version's estimator may have been pickled with a list that admits fewer machines.
+        if self._settings.get("allow"):
+            raise SettingsError(ALLOW_IS_GONE)
         secret: object = self.secret
         if isinstance(secret, Secret):
             return secret.reveal()
@@ -153,7 +170,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         return max(1, (os.cpu_count() or 1) + 1 + self.n_jobs)
 
     def _given(self) -> dict[str, Any]:
-        given = _normalized(self._settings)
+        given = _normalized({**self._settings, "allow": None})
         if reserved := [name for name in RESERVED if name in given]:
             raise SettingsError(f"`{reserved[0]}` is no setting here; give the data to `fit`, and a file to `save`")
         seed = self.random_state
@@ -200,9 +217,8 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
             else:
                 command = ["sweep", *([] if self.share else ["--alone"]), *_vary_flags(vary, samples)]
                 settings = {name: value for name, value in settings.items() if name not in vary}
-            # The program itself says that a run is open.
-            if self.share and (who := _admitted(settings, secret)):
-                watcher.tell(f"{who} can join this run, and they get its data")
+            if self.share:
+                watcher.tell(f"{_admitted(secret)} can join this run, and they get its data")
 
             model = folder / "model.safetensors"
             try:
@@ -279,8 +295,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         given = {**self._settings, **options}
         network = {name: given.get(name) for name in NETWORK_SETTINGS}
         secret = self._secret()
-        who = _admitted(network, secret) or "all machines on this network"
-        Watcher(False, None).tell(f"{who} can help, and they get the model and the samples")
+        Watcher(False, None).tell(f"{_admitted(secret)} can help, and they get the model and the samples")
         return network, secret
 
     def _ask(self, X: Any, flag: str, options: Mapping[str, Any]) -> tuple[NDArray[Any], Any]:
@@ -343,11 +358,10 @@ def _refuse_secret(options: Mapping[str, Any]) -> None:
         raise SettingsError("`secret` is no option of a call; give it to the estimator")
 
 
-def _admitted(settings: Mapping[str, Any], secret: str | None) -> str | None:
-    """Who can join; `None` if anybody can."""
-    if settings.get("allow"):
-        return "only the machines in the allow list"
-    return "only the machines that have the secret" if secret or os.environ.get(VARIABLE) else None
+def _admitted(secret: str | None) -> str:
+    if secret or os.environ.get(VARIABLE):
+        return "only the machines that have the secret"
+    return "only the machines that have the code of `ffp2p.room_code()`"
 
 
 def _stop_room(run_id: str, settings: Mapping[str, Any], secret: str | None) -> None:

@@ -23,3 +23,10 @@ def with_extras(model: bytes, extras: dict[str, Any]) -> bytes:
 
 def extras(model: bytes) -> dict[str, Any]:
     return dict(json.loads(_split(model)[0]["__metadata__"].get(KEY, "{}")))
+
+
+def lists_samples(model: bytes) -> bool:
+    """Whether it has the record of training samples that versions 0.6 to 0.8 put into a model."""
+    spec = json.loads(_split(model)[0]["__metadata__"]["ffp2p.spec"])
+    split = spec["form"].get("conventions", {}).get("split", {})
+    return "trained" in split or bool(split.get("inherited", {}).get("listed"))

@@ -96,9 +96,21 @@ def run(command: str, *words: str, on_event: Callable[[Event], None] | None = No
 
     if failure:
         raise BY_KIND.get(failure["kind"], Ffp2pError)(failure["message"])
+    raise _failure(process.returncode, said)
+
+
+def run_plain(*words: str, typed: str = "") -> str:
+    """The output of a short command without events. `typed` is its standard input, which no process list shows."""
+    done = subprocess.run([program(), *words], input=typed, capture_output=True, encoding="utf-8", check=False)
+    if done.returncode != 0:
+        raise _failure(done.returncode, done.stderr)
+    return done.stdout
+
+
+def _failure(exit_code: int, said: str) -> Ffp2pError:
     # The parser's later paragraphs are about the command line.
-    reason = said.partition("\nUsage:")[0].strip() or f"the program ended with code {process.returncode}"
-    raise BY_EXIT_CODE.get(process.returncode, Ffp2pError)(reason)
+    reason = said.partition("\nUsage:")[0].strip() or f"the program ended with code {exit_code}"
+    return BY_EXIT_CODE.get(exit_code, Ffp2pError)(reason)
 
 
 def _end(process: subprocess.Popen[bytes], patience: float) -> None:
