@@ -24,6 +24,7 @@ mod commands {
     mod machine;
     mod models;
     mod orientation;
+    mod pages;
     mod pipes;
     mod private_samples;
     mod real_sizes;

@@ -21,6 +21,6 @@ url=$(grep -m1 -o 'http://[^ ]*' <(tail -n +1 -f "$work/said"))
 node "$here/dashboard.mjs" "$url" "$pictures" --expect-loss &
 page=$!
 # Once some chapters are done, a machine goes without a goodbye.
-grep -m1 '"event":"chapter","shard":0,"chapter":8,' <(curl -sN "${url}events") >/dev/null
+grep -m1 '"event":"chapter","shard":0,"chapter":8,' <(curl -sN "${url/\?/events?}") >/dev/null
 kill -9 "$(pgrep -P "$up" | tail -1)"
 wait "$page"

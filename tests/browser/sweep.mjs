@@ -2,7 +2,7 @@
 //
 //     node tests/browser/sweep.mjs target/debug/ffp2p FOLDER-FOR-PICTURES
 
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -20,10 +20,12 @@ process.on('exit', () => {
   rmSync(work, { recursive: true, force: true, maxRetries: 3 });
 });
 
+const environment = (machine) =>
+  ({ ...process.env, XDG_STATE_HOME: join(work, machine), XDG_CACHE_HOME: join(work, machine, 'cache'), FFP2P_SECRET: 'the room of the test' });
+
 function start(machine, line) {
   const words = [...line.split(' '), '--no-mdns', `--rendezvous=${join(work, 'meet')}`];
-  const env = { ...process.env, XDG_STATE_HOME: join(work, machine), XDG_CACHE_HOME: join(work, machine, 'cache') };
-  const child = spawn(program, words, { env, stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(program, words, { env: environment(machine), stdio: ['ignore', 'pipe', 'pipe'] });
   children.push(child);
   return child;
 }
@@ -37,6 +39,35 @@ function address(stream) {
 
 const says = (page, id, pattern, sentence) =>
   until(page, sentence, ([id, source]) => new RegExp(source).test(document.getElementById(id)?.textContent), [id, pattern.source]);
+
+/** A hidden tab has no event stream, and the browser holds its timers back. */
+function hide() {
+  Object.defineProperty(document, 'hidden', { value: true });
+  window.setTimeout = window.setInterval = () => 0;
+}
+
+/** Each command ends by itself while its page is in a hidden tab. It is held until that page has loaded. */
+async function lastStates(context) {
+  const run = '--data=digits:600+100 --layers=784,20 --threads=1 --dashboard=127.0.0.1:0';
+  for (const [machine, line] of [
+    ['sweeper', `sweep ${run} --vary=epochs=1,9 --swarm=a`],
+    ['pair', `up --nodes=2 ${run} --epochs=9 --out=${join(work, 'pair.safetensors')} --swarm=b`],
+    ['single', `join ${run} --epochs=9 --exit-when-done --swarm=c`],
+  ]) {
+    const control = (word) => execFileSync(program, [word], { env: environment(machine) });
+    control('pause');
+    const child = start(machine, line);
+    const ended = once(child, 'exit');
+    const page = await context.newPage();
+    await page.addInitScript(hide);
+    await Promise.all([page.waitForRequest(/\/end\?/), page.goto(await address(child.stdout))]);
+    control('resume');
+    check((await ended)[0] === 0, `${line.split(' ')[0]} has ended`);
+    await says(page, 'phase', /Complete|Done/, 'and its hidden page has the last state');
+    if (machine === 'sweeper') await says(page, 'verdict', /The best is epochs=9/, 'with the winner');
+    await page.close();
+  }
+}
 
 await main(async () => {
   const browser = await launch();
@@ -72,6 +103,7 @@ await main(async () => {
     check(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `the page is no wider than its window in ${scheme}`);
   }
   check(errors.length === 0, `no script fails${errors.map((error) => `, but: ${error}`).join('')}`);
+  await lastStates(page.context());
   await browser.close();
   process.exit(0);
 });

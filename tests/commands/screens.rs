@@ -2,11 +2,6 @@
 
 #![cfg(target_os = "linux")]
 
-use std::{
-    io::{Read, Write},
-    net::TcpStream,
-};
-
 use super::features::write_many_photos;
 use crate::{nodes::adapters::weights_and_photos, support::screen::Screen};
 
@@ -90,34 +85,4 @@ fn two_machines_tune_and_a_third_exports() {
     compare("join-helper", &helper.wait_for("safe now"));
     compare("export-wait", &export.end(0));
     compare("status", &start("pc3", "status").end(0));
-}
-
-#[test]
-fn up_serves_while_its_page_is_open() {
-    for is_closed in [true, false] {
-        let folder = tempfile::tempdir().unwrap();
-        let mut up = Screen::start(
-            folder.path(),
-            "pc1",
-            &format!("up -n 2 {DIGITS} --no-mdns --dashboard 127.0.0.1:0"),
-        );
-        let screen = up.wait_for("/\n");
-        let address = screen.split('/').nth(2).unwrap();
-        let request = |line: &str| {
-            let mut stream = TcpStream::connect(address).unwrap();
-            write!(stream, "{line} HTTP/1.0\r\nHost: {address}\r\n\r\n").unwrap();
-            let mut answer = String::new();
-            stream.read_to_string(&mut answer).unwrap();
-            answer
-        };
-        request("PUT /tabs/7");
-        up.wait_for("Serving");
-        assert!(request("GET /model.json").contains("drawings"));
-        if is_closed {
-            request("DELETE /tabs/7");
-        } else {
-            up.press_ctrl_c();
-        }
-        up.end(0);
-    }
 }

@@ -25,7 +25,7 @@ RUN = ["--nodes=4", "--data=digits:20000+1000", "--epochs=3", "--threads=1", "--
 def read(url):
     """Takes all events to the last, as a page does."""
     try:
-        with urllib.request.urlopen(f"{url}events") as events:
+        with urllib.request.urlopen(url.replace("?", "events?")) as events:
             while events.read(1 << 16):
                 pass
     except OSError:

@@ -103,6 +103,8 @@ fn a_machine_that_is_invited_during_the_features_computes_some() {
     // A paused owner stays at its first photo, however slow the others are.
     machines.local(0, &["pause"]);
     let mut owner = machines.join(0, &flags);
+    let link = owner.wait_for("its page", says("watch it at"))["message"].clone();
+    let log = link.as_str().unwrap().replace("watch it at ", "").replace("/?", "/log.jsonl?");
     owner.wait_for("features", is_at_features);
     let invitation = start(machines.command(0, &["invite"]));
     assert!(invitation.line.contains("join --run pets"), "{}", invitation.line);
@@ -122,7 +124,7 @@ fn a_machine_that_is_invited_during_the_features_computes_some() {
         shown.push(job["percent"].clone());
     }
     let mut page = lan.enter(0);
-    page.args(["curl", "-fsS", "--noproxy", "*", "127.0.0.1:4478/log.jsonl"]);
+    page.args(["curl", "-fsS", "--noproxy", "*", &log]);
     let on_page = output(page).into_iter().filter(is_at_features);
     let on_page = Vec::from_iter(on_page.map(|event| event["percent"].clone()));
     assert!(shown.iter().all(|percent| on_page.contains(percent)), "{shown:?} {on_page:?}");

@@ -5,6 +5,7 @@ use super::shared::{
     dry_run::check_for_node,
     error::CommandError,
     event_sinks::event_sinks,
+    page::serve_while_watched,
     signals::Signals,
     start_checks::{CheckedNode, check_alone, check_nodes},
 };
@@ -59,10 +60,10 @@ pub(super) fn run(mut args: SweepArgs) -> Result<(), CommandError> {
         Some(check_nodes(&job, node, node.store.as_slice())?)
     };
     let sweep = Sweep { job, axes };
-    if signals.is_none() {
+    let Some(signals) = signals else {
         print_dry_run(check_runs(&sweep)?, node.output.json);
         return Ok(());
-    }
+    };
     // Other data need no features and no trials, so preparing their runs is the check.
     let jobs = sweep.jobs()?;
     let has_work = |job: &Job| {
@@ -85,9 +86,11 @@ pub(super) fn run(mut args: SweepArgs) -> Result<(), CommandError> {
     let venue = Venue { network, nice: node.nice };
     let mut show = |comparison: &_| site.iter().for_each(|site| site.show_comparison(comparison));
     let ended = sweep.run(env, &venue, &mut *sink, &mut show);
-    let (_, best) = ended.map_err(|error| {
+    let (last, best) = ended.map_err(|error| {
         if error.is_cancelled() { CommandError::Interrupted } else { error.into() }
     })?;
+
+    show(&last);
 
     let best = best.ok_or_else(|| {
         CommandError::Failed("every run has diverged; their rows say what to lower".to_owned())
@@ -107,6 +110,16 @@ pub(super) fn run(mut args: SweepArgs) -> Result<(), CommandError> {
                 "`ffp2p export --out FILE` writes the best model, and --run ID another",
             ),
         ),
+    }
+
+    let Some(site) = site else { return Ok(()) };
+    let advice = "`ffp2p compare --dashboard` shows it again";
+    let message = format!("the page closes with this command; {advice}");
+    note(&mut *sink, Note::new(message).headline(Topic::Page, advice.to_owned()));
+    // The view ends its output when it is dropped.
+    drop(sink);
+    if !node.output.json {
+        serve_while_watched(&site, &signals, true, "with the comparison");
     }
     Ok(())
 }

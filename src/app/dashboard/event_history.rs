@@ -105,6 +105,10 @@ impl History {
         self.updates.clone()
     }
 
+    pub(super) fn is_closed(&self) -> bool {
+        self.next.lock().is_none()
+    }
+
     pub(super) fn close(&self) {
         self.next.lock().take();
     }

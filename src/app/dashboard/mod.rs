@@ -11,29 +11,29 @@ mod log;
 mod prometheus;
 mod result;
 mod server;
+mod tabs;
 
 use std::{
-    collections::hash_map::RandomState,
-    fmt,
-    hash::BuildHasher as _,
-    io,
+    env, fmt, io,
     net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener},
     path::{Path, PathBuf},
     sync::Arc,
-    time::Duration,
+    thread,
+    time::{Duration, Instant},
 };
 
 use parking_lot::Mutex;
 
 use crate::{
     events::{Comparison, Event, EventSink, Note, Topic, log_file},
+    system::naming::random_text,
     text::shown_path,
 };
 pub(crate) use assets::{GUEST, HOME, named as asset};
 use http::Server;
 pub use log::Logged;
 use server::ServerState;
-pub(crate) use server::{add_security_headers, has_local_host, query_value};
+pub(crate) use server::{TOKEN_HEADER, add_security_headers, query_value};
 
 /// The default port, one above that of nodes.
 const PORT: u16 = 4478;
@@ -41,6 +41,16 @@ const DEFAULT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), POR
 
 /// Time for the last events to reach the browsers when the program ends.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The longest wait for open pages to fetch the last state when the program ends. A tab may be asleep.
+const FAREWELL_TIMEOUT: Duration = Duration::from_secs(10);
+const FAREWELL_POLL: Duration = Duration::from_millis(20);
+
+/// Letters of a token: 100 bits.
+const TOKEN_LENGTH: usize = 20;
+
+/// Fixes the token, for a program that reads the metrics from one start to the next.
+const TOKEN_VARIABLE: &str = "FFP2P_DASHBOARD_TOKEN";
 
 /// The reason why a run cannot be watched.
 #[derive(Debug, thiserror::Error)]
@@ -60,6 +70,9 @@ pub enum DashboardError {
         /// The system's error.
         source: io::Error,
     },
+    /// The token in the environment is too weak, or unfit for an address.
+    #[error("{TOKEN_VARIABLE}: write at least {TOKEN_LENGTH} letters and digits, and nothing else")]
+    Token,
     /// The log cannot be written.
     #[error("--log {}: {source}; name another file", shown_path(path))]
     Log {
@@ -139,8 +152,7 @@ impl Dashboard {
             }
         })?;
         if let Some(url_note) = self.take_url_note() {
-            let separator = if url_note.contains('?') { '&' } else { '?' };
-            self.sink.on_event(&Event::Note { message: format!("{url_note}{separator}replay") });
+            self.sink.on_event(&Event::Note { message: format!("{url_note}&replay") });
         }
         Ok(unreadable)
     }
@@ -189,6 +201,7 @@ pub(crate) struct Site {
     server: Mutex<Option<Server>>,
     /// The note with the page's address, until it is sent.
     url_note: Mutex<Option<String>>,
+    began: Instant,
 }
 
 impl Site {
@@ -206,34 +219,51 @@ impl Site {
         self.state.is_watched()
     }
 
+    /// Whether a browser has ever had the page open.
+    pub(crate) fn was_opened(&self) -> bool {
+        self.state.tabs.lock().was_opened()
+    }
+
+    pub(crate) fn age(&self) -> Duration {
+        self.began.elapsed()
+    }
+
     pub(crate) fn start(address: Option<&str>) -> Result<Arc<Self>, DashboardError> {
         let listener = listen(address)?;
         let failed = |source| DashboardError::Listen { at: DEFAULT, source };
         let at = listener.local_addr().map_err(failed)?;
 
-        let token = (!at.ip().is_loopback()).then(random_token);
-        let query = token.as_ref().map(|token| format!("?token={token}")).unwrap_or_default();
-        let token = token.map(|token| blake3::hash(token.as_bytes()));
+        let token = match env::var(TOKEN_VARIABLE).ok().filter(|given| !given.is_empty()) {
+            Some(given) if is_fit_token(&given) => given,
+            Some(_) => return Err(DashboardError::Token),
+            None => random_text(TOKEN_LENGTH).map_err(failed)?,
+        };
 
-        let state = Arc::new(ServerState::new(token));
+        let state = Arc::new(ServerState::new(Some(blake3::hash(token.as_bytes()))));
         let server = Some(server::start(listener, Arc::clone(&state)).map_err(failed)?);
-        let url_note = Some(format!("watch it at http://{}/{query}", ffp2p_net::lan_address(at)));
-        Ok(Arc::new(Self { state, server: server.into(), url_note: url_note.into() }))
+        let at = http::or_loopback(ffp2p_net::lan_address(at));
+        let url_note = Some(format!("watch it at http://{at}/?token={token}"));
+        let began = Instant::now();
+        Ok(Arc::new(Self { state, server: server.into(), url_note: url_note.into(), began }))
     }
 }
 
 impl Drop for Site {
+    /// Every open page gets the last state first.
     fn drop(&mut self) {
         self.state.history.close();
+        let closed = Instant::now();
+        while self.state.tabs.lock().any(Instant::now()) && closed.elapsed() < FAREWELL_TIMEOUT {
+            thread::sleep(FAREWELL_POLL);
+        }
         if let Some(server) = self.server.get_mut().take() {
             server.finish(SHUTDOWN_TIMEOUT);
         }
     }
 }
 
-fn random_token() -> String {
-    // `RandomState` has random keys.
-    format!("{:016x}{:016x}", RandomState::new().hash_one(()), RandomState::new().hash_one(()))
+fn is_fit_token(text: &str) -> bool {
+    text.len() >= TOKEN_LENGTH && text.bytes().all(|byte| byte.is_ascii_alphanumeric())
 }
 
 /// Binds the address of `--dashboard`; by default on loopback.

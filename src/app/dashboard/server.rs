@@ -1,9 +1,8 @@
 //! The dashboard's HTTP server: the page, the event stream and the metrics.
 //!
-//! Rule: it is read-only. Other machines need the token, and other websites get nothing.
+//! Rule: it is read-only. All but its static files need the token, also on loopback, where other accounts can connect.
 
 use std::{
-    collections::BTreeMap,
     convert::identity,
     io,
     net::{IpAddr, SocketAddr, TcpListener},
@@ -14,7 +13,7 @@ use std::{
 use axum::{
     Router,
     body::{Body, Bytes},
-    extract::{DefaultBodyLimit, Path, Request, State},
+    extract::{ConnectInfo, DefaultBodyLimit, Path, Request, State},
     http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header},
     middleware::{Next, from_fn_with_state},
     response::{IntoResponse, Response},
@@ -28,7 +27,14 @@ use tokio::{
     time::timeout,
 };
 
-use super::{assets, event_history::History, http::Server, prometheus::Metrics, result::RunResult};
+use super::{
+    assets,
+    event_history::History,
+    http::Server,
+    prometheus::Metrics,
+    result::RunResult,
+    tabs::{Report, Tabs},
+};
 
 const MAX_VIEWERS: usize = 64;
 const MAX_PICTURE_BYTES: usize = 16 << 20;
@@ -41,21 +47,20 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self' 'u
 
 const NO_TOKEN: &str = "open the whole address that ffp2p printed, with its token\n";
 
-/// The answer under a foreign host name: a tunnel looks the same as DNS rebinding.
-const OTHER_HOST: &str = "this page is served only as localhost. To open it through a tunnel or a proxy, start \
-    ffp2p with --dashboard 0.0.0.0:4478 and add the printed ?token=... to this address\n";
+/// A header with the token. A script of another site cannot send it without our consent.
+pub(crate) const TOKEN_HEADER: HeaderName = HeaderName::from_static("x-ffp2p-token");
 
 #[derive(Debug)]
 pub(super) struct ServerState {
     pub(super) history: History,
     pub(super) metrics: Mutex<Metrics>,
-    /// The hash of the access token; `None` on loopback.
-    pub(super) token: Option<blake3::Hash>,
+    /// The hash of the access token; `None` while nothing is served.
+    token: Option<blake3::Hash>,
     pub(super) result: Arc<RunResult>,
     /// The comparison that the page shows in place of a run, as JSON.
     pub(super) comparison: Mutex<Option<String>>,
     viewers: Arc<Semaphore>,
-    tabs: Mutex<OpenTabs>,
+    pub(super) tabs: Mutex<Tabs>,
 }
 
 impl ServerState {
@@ -90,7 +95,8 @@ fn routes(state: Arc<ServerState>) -> Router {
         .route("/comparison.json", get(comparison))
         .route("/{name}", get(assets::serve_asset))
         .route("/events", get(events))
-        .route("/tabs/{tab}", put(report_tab).delete(report_tab))
+        .route("/tabs/{tab}", put(report_tab).delete(report_tab).post(report_tab))
+        .route("/end", get(await_end))
         .route("/log.jsonl", get(log))
         .route("/curves.csv", get(curves))
         .route("/metrics", get(metrics))
@@ -101,17 +107,49 @@ fn routes(state: Arc<ServerState>) -> Router {
         .with_state(state)
 }
 
-async fn index(State(state): State<Arc<ServerState>>) -> assets::Asset {
+async fn index(State(state): State<Arc<ServerState>>, headers: HeaderMap) -> assets::Asset {
+    let accepted = headers.get(header::ACCEPT).and_then(|kinds| kinds.to_str().ok());
+    if accepted.is_some_and(|kinds| kinds.contains("text/html")) {
+        state.tabs.lock().expect(Instant::now());
+    }
     if state.comparison.lock().is_some() { assets::COMPARISON } else { assets::INDEX }
 }
 
 /// It is null while the page shows a run.
 async fn comparison(State(state): State<Arc<ServerState>>) -> Response {
+    state.tabs.lock().note_poll(state.history.is_closed(), Instant::now());
     typed("application/json", state.comparison.lock().clone().unwrap_or_else(|| "null".to_owned()))
 }
 
 async fn report_tab(State(state): State<Arc<ServerState>>, Path(tab): Path<u32>, method: Method) {
-    state.tabs.lock().report(tab, method == Method::PUT, Instant::now());
+    let report = match method {
+        Method::PUT => Report::Open,
+        Method::DELETE => Report::Leaving,
+        _ => Report::Finished,
+    };
+    state.tabs.lock().report(tab, report, Instant::now());
+}
+
+/// A request that waits for the end of the job. It is dropped when its tab is closed.
+struct Waiting<'a>(&'a Mutex<Tabs>, IpAddr);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.lock().end_waiting(self.1);
+    }
+}
+
+/// Answers `true` once nothing changes any more, or `false` at once if too many wait.
+async fn await_end(
+    State(state): State<Arc<ServerState>>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+) -> Response {
+    if state.tabs.lock().begin_waiting(peer.ip()) {
+        let _waiting = Waiting(&state.tabs, peer.ip());
+        let mut updates = state.history.updates();
+        while updates.changed().await.is_ok() {}
+    }
+    typed("application/json", state.history.is_closed().to_string())
 }
 
 /// Checks access and adds the security headers.
@@ -119,17 +157,10 @@ async fn guard(State(state): State<Arc<ServerState>>, request: Request, next: Ne
     // Not every request has a path.
     let name = request.uri().path().strip_prefix('/').filter(|name| !name.is_empty());
     let is_asset = name.is_some_and(|name| assets::named(name).is_some());
-    let is_allowed = match state.token {
-        // Static files reveal nothing about the run.
-        Some(token) => {
-            is_asset
-                || token_of(&request).is_some_and(|given| blake3::hash(given.as_bytes()) == token)
-        }
-        None => has_local_host(request.headers()),
-    };
-    if !is_allowed {
-        let text = if state.token.is_some() { NO_TOKEN } else { OTHER_HOST };
-        return (StatusCode::FORBIDDEN, text).into_response();
+    let given = token_of(&request).map(|given| blake3::hash(given.as_bytes()));
+    // Static files reveal nothing about the run.
+    if !is_asset && (given.is_none() || given != state.token) {
+        return (StatusCode::FORBIDDEN, NO_TOKEN).into_response();
     }
     add_security_headers(next.run(request).await)
 }
@@ -153,23 +184,12 @@ pub(crate) fn query_value<'a>(uri: &'a Uri, name: &str) -> Option<&'a str> {
     uri.query()?.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
 }
 
-/// Reads the token from the query or the `Authorization` header.
+/// Reads the token from the query or a header.
 fn token_of(request: &Request) -> Option<&str> {
-    query_value(request.uri(), "token").or_else(|| {
-        let value = request.headers().get(header::AUTHORIZATION)?;
-        value.to_str().ok()?.strip_prefix("Bearer ")
-    })
-}
-
-/// Accepts only `localhost` and IP addresses as `Host`, against DNS rebinding.
-pub(crate) fn has_local_host(headers: &HeaderMap) -> bool {
-    let Some(host) = headers.get(header::HOST).and_then(|host| host.to_str().ok()) else {
-        return false;
-    };
-    let is_address = host.parse::<SocketAddr>().is_ok()
-        || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
-    let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
-    is_address || name == "localhost"
+    let field = |name| request.headers().get(name)?.to_str().ok();
+    query_value(request.uri(), "token")
+        .or_else(|| field(TOKEN_HEADER))
+        .or_else(|| field(header::AUTHORIZATION)?.strip_prefix("Bearer "))
 }
 
 fn typed(kind: &'static str, body: impl Into<Body>) -> Response {
@@ -254,33 +274,6 @@ async fn metrics(State(state): State<Arc<ServerState>>) -> Response {
     typed("text/plain; version=0.0.4; charset=utf-8", text)
 }
 
-const MAX_TABS: usize = 64;
-
-/// Browsers run the timers of a hidden tab once a minute.
-const TAB_SILENCE: Duration = Duration::from_secs(90);
-
-/// A tab that leaves may only be reloading.
-const TAB_RELOAD: Duration = Duration::from_secs(3);
-
-/// The browser tabs that have the page open. A hidden tab has no event stream, so each reports regularly.
-///
-/// It holds each tab's random number, and the time at which it counts as closed.
-#[derive(Debug, Default)]
-struct OpenTabs(BTreeMap<u32, Instant>);
-
-impl OpenTabs {
-    fn report(&mut self, tab: u32, is_open: bool, now: Instant) {
-        self.0.retain(|_, until| *until > now);
-        if self.0.len() < MAX_TABS || self.0.contains_key(&tab) {
-            self.0.insert(tab, now + if is_open { TAB_SILENCE } else { TAB_RELOAD });
-        }
-    }
-
-    fn any(&self, now: Instant) -> bool {
-        self.0.values().any(|until| *until > now)
-    }
-}
-
 /// The header of losses and accuracies as CSV. Each row is one point, so all runs have the same columns.
 pub(super) const CSV_HEAD: &str = "seconds,curve,at,value\n";
 
@@ -335,17 +328,6 @@ pub(super) fn csv_rows(line: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_page_is_open_until_its_last_tab_leaves_or_falls_silent() {
-        let now = Instant::now();
-        let mut tabs = OpenTabs::default();
-        tabs.report(1, true, now);
-        tabs.report(2, false, now);
-        assert!(tabs.any(now + TAB_RELOAD) && !tabs.any(now + TAB_SILENCE));
-        tabs.report(1, false, now);
-        assert!(tabs.any(now) && !tabs.any(now + TAB_RELOAD));
-    }
 
     #[test]
     fn a_point_is_a_row() {

@@ -24,10 +24,13 @@ fn dashboard(address: &str) -> (Dashboard, String) {
     (dashboard, url)
 }
 
+/// `at` is the announced URL, whose token is sent if it has one.
 fn request(at: &str, path: &str, host: &str) -> TcpStream {
     let port = at.split(['/', '?']).next().unwrap().rsplit_once(':').unwrap().1;
+    let token = at.split_once("?token=").map_or("", |(_, token)| token);
     let mut stream = TcpStream::connect(format!("127.0.0.1:{port}")).unwrap();
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n").unwrap();
+    let headers = format!("Host: {host}\r\nAuthorization: Bearer {token}\r\nConnection: close");
+    write!(stream, "GET {path} HTTP/1.1\r\n{headers}\r\n\r\n").unwrap();
     stream
 }
 
@@ -65,15 +68,17 @@ fn a_browser_gets_the_page_and_all_events_to_the_last() {
 }
 
 #[test]
-fn foreign_hosts_and_missing_tokens_are_refused() {
-    let (_here, at) = dashboard("127.0.0.1:0");
-    assert!(get(&at, "/events", "evil.example").starts_with("HTTP/1.1 403"));
-    let (_there, at) = dashboard("0.0.0.0:0");
-    for path in ["/", "/events", "/metrics", "/log.jsonl", "/curves.csv", "/?token=", "/?token=0"] {
-        assert!(get(&at, path, "192.0.2.1").starts_with("HTTP/1.1 403"), "{path}");
+fn every_route_needs_the_token_also_on_loopback() {
+    let routes = "/ /events /end /metrics /log.jsonl /curves.csv /comparison.json /model.json \
+                  /model.safetensors /predict /tabs/1 /?token= /?token=0";
+    for address in ["127.0.0.1:0", "0.0.0.0:0"] {
+        let (_dashboard, at) = dashboard(address);
+        let (without_token, path) = at.split_at(at.find('/').unwrap());
+        for route in routes.split_whitespace() {
+            assert!(get(without_token, route, "localhost").starts_with("HTTP/1.1 403"), "{route}");
+        }
+        assert!(get(without_token, path, "tunnel.example.net").starts_with("HTTP/1.1 200"));
     }
-    let path = &at[at.find('/').unwrap()..];
-    assert!(get(&at, path, "192.0.2.1").starts_with("HTTP/1.1 200"));
 }
 
 #[test]
@@ -164,9 +169,8 @@ fn a_kept_log_follows_no_link() {
 }
 
 #[test]
-fn a_tunnel_is_told_the_flag_and_a_proxy_not_to_buffer() {
+fn a_proxy_is_told_not_to_buffer() {
     let (_dashboard, at) = dashboard("127.0.0.1:0");
-    assert!(get(&at, "/", "laptop.example.net").contains("--dashboard 0.0.0.0"));
     assert!(get(&at, "/log.jsonl", "localhost").contains("x-accel-buffering: no"));
 }
 

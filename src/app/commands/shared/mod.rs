@@ -10,6 +10,7 @@ pub(crate) mod event_sinks;
 pub(crate) mod job;
 pub(crate) mod kernel;
 pub(crate) mod network;
+pub(crate) mod page;
 pub(crate) mod run_notes;
 pub(crate) mod signals;
 pub(super) mod start_checks;

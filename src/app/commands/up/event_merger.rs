@@ -221,6 +221,11 @@ impl EventMerger {
         !self.shards.is_empty()
     }
 
+    /// Whether a node that completed the run has trained any of it.
+    pub(super) fn has_trained(&self) -> bool {
+        self.trained.iter().any(|chapters| *chapters > 0)
+    }
+
     pub(super) fn note(&mut self, note: Note) {
         if self.seen.insert(format!("note {}", note.message)) {
             self.sink.take_note(note);

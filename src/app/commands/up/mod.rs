@@ -3,11 +3,7 @@
 mod event_merger;
 mod nodes;
 
-use std::{
-    path::{Path, PathBuf},
-    sync::atomic::Ordering,
-    time::Duration,
-};
+use std::path::{Path, PathBuf};
 
 use ffp2p_files::output_file;
 
@@ -17,16 +13,13 @@ use super::shared::{
     dry_run,
     error::CommandError,
     event_sinks::event_sinks,
+    page::serve_while_watched,
     run_notes::RunNotes,
     signals::Signals,
     start_checks::{CheckedNode, check_nodes},
 };
 use crate::{
-    app::{
-        cli::{NodeArgs, UpArgs},
-        dashboard::Site,
-        view::layout::{self, StatusLine},
-    },
+    app::cli::{NodeArgs, UpArgs},
     env::Env,
     events::{EventSink, notes::note},
     job::{Job, Mode, PreparedJob, check_out},
@@ -127,11 +120,13 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
         room: &network.room,
         prepared: notes.gauge().prepared(),
     };
-    runtime.block_on(watch(&launch, nodes, &signals, Box::new(notes)))?;
+    let has_trained = runtime.block_on(watch(&launch, nodes, &signals, Box::new(notes)))?;
     if let Some(site) = site
         && !args.output.json
     {
-        runtime.block_on(serve_while_watched(&site, &signals));
+        // A finished run ends the command before anybody can open the address.
+        let is_wanted = !has_trained || args.output.has_page();
+        serve_while_watched(&site, &signals, is_wanted, "where you can try the model");
     }
     Ok(())
 }
@@ -195,13 +190,13 @@ fn obey(control: Control, stops: u32, nodes: &mut Nodes) {
     }
 }
 
-/// Starts the nodes and shows their events until the last one has ended.
+/// Starts the nodes and shows their events until the last one has ended. Returns whether any was left work to do.
 async fn watch(
     launch: &Launch<'_>,
     count: usize,
     signals: &Signals,
     sink: Box<dyn EventSink>,
-) -> Result<(), CommandError> {
+) -> Result<bool, CommandError> {
     let mut nodes = Nodes::start(launch, count)?;
     let mut controls = signals.controls();
     let mut merged = EventMerger::new(sink, launch.args.output.out.as_deref());
@@ -255,33 +250,17 @@ async fn watch(
         }
     }
 
+    let has_trained = merged.has_trained();
     match (merged.finish()?, stops, failed.and_then(|end| end.code())) {
         (_, _, Some(WRONG_INPUT)) => {
             Err(CommandError::Usage("a node could not be started; see above".to_owned()))
         }
-        (true, _, _) => Ok(()),
+        (true, _, _) => Ok(has_trained),
         (false, 1.., _) => Err(CommandError::Interrupted),
         (false, 0, _) if interrupted == count => Err(CommandError::Interrupted),
         (false, 0, _) => {
             let text = "the nodes stopped before the run was complete";
             Err(CommandError::Failed(text.to_owned()))
         }
-    }
-}
-
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-
-/// Keeps the page of a finished run alive for a person who is trying its model.
-///
-/// Returns when no browser has the page open, or on Ctrl-C. A script never waits.
-async fn serve_while_watched(site: &Site, signals: &Signals) {
-    if !layout::is_terminal() || !site.is_watched() || signals.was_stopped() {
-        return;
-    }
-    let stop = signals.flag();
-    StatusLine::new("Serving", "the page, where you can try the model; close it or press Ctrl-C")
-        .print();
-    while site.is_watched() && !stop.load(Ordering::Relaxed) {
-        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -5,29 +5,27 @@
 
 use std::{
     fs, io,
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     path::{Path, PathBuf},
     sync::Arc,
 };
 
 use axum::{
     extract::{ConnectInfo, Request, State},
-    http::{HeaderName, Method, StatusCode, header},
+    http::{HeaderMap, Method, StatusCode, header},
     middleware::Next,
     response::{IntoResponse as _, Redirect, Response},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use ffp2p_files::atomic_file::replace_private;
 
-use super::PageError;
+use super::{PageError, local_user::is_other_user};
 use crate::{
-    app::dashboard::{add_security_headers, asset, has_local_host, http::or_loopback, query_value},
+    app::dashboard::{TOKEN_HEADER, add_security_headers, asset, http::or_loopback, query_value},
     system::naming::random_text,
 };
 
 const TICKET: &str = ".ticket";
-/// The header with the token. A script of another site cannot send it without our consent.
-const TOKEN_HEADER: HeaderName = HeaderName::from_static("x-ffp2p-token");
 const TOKEN_LENGTH: usize = 26;
 /// A password has 80 bits, so guessing needs no rate limit.
 pub(super) const PASSWORD_LENGTH: usize = 16;
@@ -54,6 +52,17 @@ pub(super) fn is_same(given: &[u8], secret: &str) -> bool {
 
 fn random(length: usize) -> Result<String, PageError> {
     random_text(length).map_err(|error| PageError::Failed(format!("no random numbers: {error}")))
+}
+
+/// Accepts only `localhost` and IP addresses as `Host`, against DNS rebinding.
+fn has_local_host(headers: &HeaderMap) -> bool {
+    let Some(host) = headers.get(header::HOST).and_then(|host| host.to_str().ok()) else {
+        return false;
+    };
+    let is_address = host.parse::<SocketAddr>().is_ok()
+        || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+    let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
+    is_address || name == "localhost"
 }
 
 fn refuse(text: &'static str) -> Option<Response> {
@@ -92,9 +101,11 @@ impl Access {
         given.is_some_and(|given| is_same(given.as_bytes(), &self.token))
     }
 
-    fn redeems_ticket(&self, request: &Request) -> bool {
+    /// The ticket is in the browser's command line, where another user could read it and be faster than the browser.
+    fn redeems_ticket(&self, peer: SocketAddr, request: &Request) -> bool {
         let pair = query_value(request.uri(), "ticket").zip(fs::read_to_string(&self.ticket).ok());
         pair.is_some_and(|(given, ticket)| is_same(given.as_bytes(), &ticket))
+            && !is_other_user(peer, self.at)
             && fs::remove_file(&self.ticket).is_ok()
     }
 
@@ -133,7 +144,7 @@ impl Access {
         }
         if path == "/"
             && request.method() == Method::GET
-            && (is_remote || self.redeems_ticket(request))
+            && (is_remote || self.redeems_ticket(peer, request))
         {
             return Some(Redirect::to(&format!("/?token={}", self.token)).into_response());
         }

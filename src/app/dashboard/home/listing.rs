@@ -141,8 +141,9 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
         |latest| json!({ "latest": step(latest), "count": steps.len(), "most": MAX_UNDO_STEPS, "has_deletions": has_deletions }),
     );
     let invitation = session.invitation_of(project).map(|open| {
+        let key = open.public_key();
         json!({
-            "qr": qr_code(&open.link()), "link": open.link(), "short": open.short_address(), "line": open.line() + unlock,
+            "qr": qr_code(&format!("{}#{key}", open.link())), "link": open.link(), "key": key, "short": open.short_address(), "line": open.line() + unlock,
             "problem": open.problem(), "shows_model": open.shows_model(),
         })
     });

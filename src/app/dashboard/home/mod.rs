@@ -8,6 +8,7 @@ mod answers;
 mod error;
 mod fetches;
 mod listing;
+mod local_user;
 pub(crate) mod routes;
 pub(crate) mod session;
 mod sharing;

@@ -20,10 +20,7 @@ use super::{
     access::PASSWORD_LENGTH,
     error::{failed, refused},
     sharing::Trainer,
-    together::{
-        helper::Helper,
-        open_invitation::{self, OpenInvitation},
-    },
+    together::{helper::Helper, open_invitation::OpenInvitation, saved_invitation::forget_saved},
     training::Phase,
     uploads::Upload,
 };
@@ -113,7 +110,7 @@ impl Session {
 
     /// Ends the invitation, and the sharing that it began.
     pub(super) fn end_invitation(&self) {
-        open_invitation::forget_saved(&self.projects);
+        forget_saved(&self.projects);
         self.replace_invitation(None);
         self.trainer().end_invited_sharing();
     }

@@ -2,6 +2,7 @@
 
 import { css, darkness, machine } from './colours.js';
 import { plot } from './curves.js';
+import { stayPresent } from './presence.js';
 
 /** @typedef {Record<string, string>} Settings */
 /**
@@ -114,7 +115,8 @@ function draw(comparison) {
   element('about').textContent = `${runs.filter((run) => run.percent === 100).length} of ${runs.length} runs have ended`;
   element('percent').textContent = `${percent} %`;
   element('bar').setAttribute('value', String(percent));
-  setPhase(complete ? 'done' : 'training', complete ? 'Complete' : 'Under way');
+  if (complete) setPhase('done', 'Complete');
+  else if (!hasEnded) setPhase('training', 'Under way');
   element('verdict').textContent = verdict(comparison);
 
   fill('groups', ['settings', 'runs', 'validation', 'spread', 'test', 'against the best'], groups.map((group, rank) => ({
@@ -153,11 +155,19 @@ function setPhase(phase, text) {
 let shown = null;
 let shownText = '';
 
+/** Requests take turns, so that an older state never replaces a newer one. */
+let updating = Promise.resolve(true);
+let hasEnded = false;
+
+/** Returns false if the page is reloaded instead. */
 async function update() {
   try {
     const text = await (await fetch(`comparison.json${location.search}`)).text();
     // The machine has turned to a single run, which has another page.
-    if (text === 'null') return location.reload();
+    if (text === 'null') {
+      location.reload();
+      return false;
+    }
     if (text !== shownText) {
       shown = /** @type {Comparison} */ (JSON.parse(text));
       shownText = text;
@@ -165,13 +175,26 @@ async function update() {
     }
   } catch {
     shownText = '';
-    if (shown?.complete) return;
-    setPhase('lost', 'The program does not answer');
+    if (!shown?.complete) setPhase('lost', 'The program does not answer');
   }
-  setTimeout(update, INTERVAL);
+  return true;
+}
+
+async function poll() {
+  if (hasEnded) return;
+  updating = updating.then(update);
+  if (await updating) setTimeout(poll, INTERVAL);
+}
+
+async function catchUp() {
+  hasEnded = true;
+  const stays = await updating.then(update);
+  if (stays && !shown?.complete) setPhase('lost', 'The program has ended');
+  return stays;
 }
 
 const redraw = () => shown && draw(shown);
 darkness.addEventListener('change', redraw);
 addEventListener('resize', redraw);
-update();
+poll();
+stayPresent(catchUp);

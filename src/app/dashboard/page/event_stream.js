@@ -7,7 +7,7 @@ const RETRY = 3000; // milliseconds
 export class Stream {
   /** Fills `history`; `changed` gets the state of the link after each change. */
   constructor(history, changed) {
-    Object.assign(this, { history, changed, last: null });
+    Object.assign(this, { history, changed, last: null, ended: null });
   }
 
   open() {
@@ -36,11 +36,20 @@ export class Stream {
     source.addEventListener('error', () => {
       const { phase, run } = this.history.latest;
       // The server ends with the run, and a refusal would only be repeated.
-      const isOver = phase === 'done' || source.readyState === EventSource.CLOSED;
+      const isOver = this.ended !== null || phase === 'done' || source.readyState === EventSource.CLOSED;
       this.close();
+      this.ended?.();
       if (isOver) return this.changed(run ? 'gone' : 'none');
       this.timer = setTimeout(() => this.open(), RETRY);
       this.changed('lost');
+    });
+  }
+
+  /** Reads the remaining events of a program that is ending. */
+  finish() {
+    return new Promise((ended) => {
+      this.ended = ended;
+      this.open();
     });
   }
 

@@ -12,6 +12,7 @@ import { head } from './header.js';
 import { History } from './history.js';
 import { lanes } from './lanes.js';
 import { machines } from './machines.js';
+import { stayPresent } from './presence.js';
 import { advance, controls, startReplay } from './replay.js';
 import { result } from './result.js';
 import { tally } from './run_state.js';
@@ -20,6 +21,7 @@ import { Stream } from './event_stream.js';
 
 const FRAME_INTERVAL = 150; // milliseconds between two live frames
 const SLOW_INTERVAL = 300; // milliseconds between updates of charts and lists
+const SWEEP_INTERVAL = 2000; // milliseconds between two looks for a sweep
 const history = new History();
 
 let link = 'wait';
@@ -83,6 +85,7 @@ const stream = new Stream(history, (state) => {
 
 /** A browser opens only six connections to one server, so a hidden tab gives its own back. */
 function follow() {
+  if (stream.ended) return;
   if (document.hidden || isReplay || link === 'file') stream.close();
   else stream.open();
 }
@@ -106,6 +109,21 @@ if (isReplay) {
   const text = async () => (await fetch(`log.jsonl${location.search}`)).text();
   open({ name: 'The log', text });
 }
+
+/** A sweep has a page of its own at the same address. */
+async function turnsToSweep() {
+  const comparison = await fetch(`comparison.json${location.search}`).then((response) => response.json());
+  if (comparison) location.reload();
+  return Boolean(comparison);
+}
+
+const sweepTimer = setInterval(() => document.hidden || turnsToSweep().catch(() => clearInterval(sweepTimer)), SWEEP_INTERVAL);
+stayPresent(async () => {
+  clearInterval(sweepTimer);
+  if (await turnsToSweep()) return false;
+  if (!isReplay && link !== 'file') await stream.finish();
+  return true;
+});
 darkness.addEventListener('change', () => redraw());
 addEventListener('resize', () => redraw());
 redraw();

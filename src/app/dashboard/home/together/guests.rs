@@ -1,6 +1,7 @@
 //! The server for guests. It has a port of its own, on which none of the host's routes exist.
 //!
 //! Rule: everything but static files needs the open invitation's token. A guest's key reaches only its own photos.
+//! The guests' page seals every request, and gets sealed answers. Only a script may do without.
 
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener},
@@ -10,9 +11,9 @@ use std::{
 
 use axum::{
     Router,
-    body::{Body, to_bytes},
-    extract::{ConnectInfo, Path, Query, Request, State},
-    http::{Method, StatusCode, header},
+    body::{Body, Bytes, to_bytes},
+    extract::{ConnectInfo, DefaultBodyLimit, Path, Query, Request, State},
+    http::{HeaderValue, Method, StatusCode, header},
     middleware::{Next, from_fn_with_state},
     response::{IntoResponse as _, Redirect, Response},
     routing::{get, post},
@@ -29,6 +30,7 @@ use tokio::{
 use super::{
     guest_limits::{BoundedListener, Device, Devices},
     open_invitation::{OpenInvitation, TAKEN_OUT, in_words},
+    sealing::{OVERHEAD, Part},
 };
 use crate::{
     app::dashboard::{
@@ -41,6 +43,7 @@ use crate::{
             session::Session,
         },
         http::Server,
+        query_value,
     },
     node::joining::network::runtime,
     project::{Contributor, Kind, Project, ProjectError},
@@ -51,12 +54,16 @@ use crate::{
 const PORT: u16 = 4480;
 /// The largest upload. The guests' page reduces photos to far less.
 const MAX_PHOTO_BYTES: usize = 4 << 20;
-const MAX_NAME_BYTES: usize = 1024;
+/// The largest answer, which lists a guest's photos.
+const MAX_ANSWER_BYTES: usize = 16 << 20;
 /// Bodies in memory at a time.
 const MAX_UPLOADS: usize = 32;
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(60);
 const KEY_LENGTH: usize = 26;
 
+const SEALED: &str = "application/x-ffp2p-sealed";
+
+const DAMAGED: &str = "this link is damaged; scan the code again";
 const ENDED: &str =
     "this invitation has ended, or the link is incomplete; ask the host for a new one";
 const OUTSIDE: &str =
@@ -135,14 +142,17 @@ async fn file(Path(name): Path<String>) -> Response {
 
 fn routes(guests: Arc<Guests>) -> Router {
     Router::new()
-        .route("/files/{*name}", get(file))
-        .route("/{token}", get(page))
         .route("/{token}/name", post(name))
         .route("/{token}/state", get(state))
         .route("/{token}/photo", post(add))
         .route("/{token}/predict", post(predict))
         .route("/{token}/thumbnail", get(thumbnail))
         .route("/{token}/remove", post(remove))
+        .route_layer(from_fn_with_state(Arc::clone(&guests), receive))
+        .layer(DefaultBodyLimit::disable())
+        .route("/files/{*name}", get(file))
+        .route("/{token}", get(page))
+        .route("/{token}/key", get(public_key))
         .fallback(|| async { FORBIDDEN })
         .method_not_allowed_fallback(|| async { FORBIDDEN })
         .layer(from_fn_with_state(Arc::clone(&guests), guard))
@@ -169,6 +179,41 @@ async fn guard(
     } else {
         (StatusCode::TOO_MANY_REQUESTS, "that is too much at once; wait a moment\n").into_response()
     })
+}
+
+/// Reads the body of a request within bounds. If the request is sealed, this opens it, and seals its answer.
+async fn receive(
+    State(guests): Shared,
+    Path(token): Path<String>,
+    request: Request,
+    next: Next,
+) -> Result<Response, Refusal> {
+    let invitation = guests.invitation(&token)?;
+    let (mut head, body) = request.into_parts();
+    let (_permit, body) = if head.method == Method::POST {
+        let (permit, body) = guests.body(body).await?;
+        (Some(permit), body)
+    } else {
+        (None, Bytes::new())
+    };
+    let Some(envelope) = query_value(&head.uri, "sealed") else {
+        return Ok(next.run(Request::from_parts(head, body.into())).await);
+    };
+
+    let damaged = || PageError::Usage(DAMAGED.to_owned());
+    let (channel, query) = invitation.saved().key.accept(envelope).ok_or_else(damaged)?;
+    head.uri = format!("{}?{query}", head.uri.path()).parse().map_err(|_| damaged())?;
+    let body = if head.method == Method::POST {
+        channel.open(Part::Body, &body).ok_or_else(damaged)?
+    } else {
+        Vec::new()
+    };
+
+    let (mut head, answer) = next.run(Request::from_parts(head, body.into())).await.into_parts();
+    let answer = to_bytes(answer, MAX_ANSWER_BYTES).await.map_err(failed)?;
+    head.headers.remove(header::CONTENT_LENGTH);
+    head.headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(SEALED));
+    Ok(Response::from_parts(head, channel.seal(Part::Answer, &answer).map_err(failed)?.into()))
 }
 
 fn plainly<T>(result: Result<T, ProjectError>) -> Result<T, PageError> {
@@ -202,23 +247,16 @@ impl Guests {
         }
     }
 
-    async fn photo(&self, body: Body) -> Result<(SemaphorePermit<'_>, Vec<u8>), PageError> {
-        let too_large =
-            format!("this photo has more than {} MB; send a smaller one", MAX_PHOTO_BYTES >> 20);
-        self.body(body, MAX_PHOTO_BYTES, &too_large).await
-    }
-
     /// The body of a request, and the permit that counts it.
-    async fn body(
-        &self,
-        body: Body,
-        most: usize,
-        too_long: &str,
-    ) -> Result<(SemaphorePermit<'_>, Vec<u8>), PageError> {
+    async fn body(&self, body: Body) -> Result<(SemaphorePermit<'_>, Bytes), PageError> {
+        let most = MAX_PHOTO_BYTES + OVERHEAD;
         let read = async { (self.uploads.acquire().await, to_bytes(body, most).await) };
         match timeout(UPLOAD_TIMEOUT, read).await {
-            Ok((permit, Ok(bytes))) => Ok((permit.map_err(failed)?, bytes.into())),
-            Ok((_, Err(_))) => refused(too_long),
+            Ok((permit, Ok(bytes))) => Ok((permit.map_err(failed)?, bytes)),
+            Ok((_, Err(_))) => refused(format!(
+                "this photo has more than {} MB; send a smaller one",
+                MAX_PHOTO_BYTES >> 20
+            )),
             Err(_) => {
                 refused("that took too long to send; move nearer to the Wi-Fi, and try again")
             }
@@ -228,26 +266,35 @@ impl Guests {
 
 async fn page(State(guests): Shared, Path(token): Path<String>) -> Result<Response, Refusal> {
     if let Some(open) = guests.session.invitation().filter(|open| open.accepts_code(&token)) {
-        return Ok(Redirect::to(&format!("/{}", open.saved().token)).into_response());
+        let link = format!("/{}#{}", open.saved().token, open.public_key());
+        return Ok(Redirect::to(&link).into_response());
     }
     guests.invitation(&token)?;
     Ok(GUEST.into_response())
+}
+
+/// For a link that has lost its fragment, as one does that is typed.
+async fn public_key(State(guests): Shared, Path(token): Path<String>) -> Result<Response, Refusal> {
+    Ok(as_json(&guests.invitation(&token)?.public_key().into()))
 }
 
 async fn name(
     State(guests): Shared,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
     Path(token): Path<String>,
-    body: Body,
+    Query(asked): Query<Parameters>,
+    name: Bytes,
 ) -> Result<Response, Refusal> {
     let invitation = guests.invitation(&token)?;
-    let too_long = "that name is too long; give a shorter one";
-    let (permit, name) = guests.body(body, MAX_NAME_BYTES, too_long).await?;
-    drop(permit);
     let answer = blocking(move || {
         let name = String::from_utf8_lossy(&name);
-        let key = random_text(KEY_LENGTH).map_err(failed)?;
         plainly(Project::check_name(&name))?;
+        // A page proposes its key, so that a request that it repeats makes no second guest.
+        let is_proposed = asked.key.len() >= KEY_LENGTH;
+        let key = if is_proposed { asked.key } else { random_text(KEY_LENGTH).map_err(failed)? };
+        if guests.guest(&token, &key).is_ok() {
+            return Ok(json!({ "key": key }));
+        }
         if !invitation.allows_name(peer.ip()) {
             return refused(
                 "this network address has given enough names; go on under one of them, or ask for a new link",
@@ -309,19 +356,17 @@ async fn predict(
     State(guests): Shared,
     Path(token): Path<String>,
     Query(asked): Query<Parameters>,
-    body: Body,
+    file: Bytes,
 ) -> Result<Response, Refusal> {
     if !guests.invitation(&token)?.shows_model() {
         return Err(PageError::Usage("the host has switched trying off".to_owned()).into());
     }
-    let shared = Arc::clone(&guests);
-    let (_permit, file) = guests.photo(body).await?;
     let answer = blocking(move || {
-        let (project, _) = shared.guest(&token, &asked.key)?;
-        let _predicting = shared.predicting.lock();
+        let (project, _) = guests.guest(&token, &asked.key)?;
+        let _predicting = guests.predicting.lock();
         plainly(Project::check_photo(&file))?;
         // The reason may name the host's files.
-        let Ok(model) = shared.session.model(&project) else {
+        let Ok(model) = guests.session.model(&project) else {
             return refused("the model is not ready; try again after the next training");
         };
         answers::for_photo(&model, &file)
@@ -333,19 +378,17 @@ async fn add(
     State(guests): Shared,
     Path(token): Path<String>,
     Query(asked): Query<Parameters>,
-    body: Body,
+    file: Bytes,
 ) -> Result<Response, Refusal> {
     let invitation = guests.invitation(&token)?;
-    let shared = Arc::clone(&guests);
-    let (_permit, file) = guests.photo(body).await?;
     let answer = blocking(move || {
-        shared.guest(&token, &asked.key)?;
-        let decoding = shared.decoding.lock();
+        guests.guest(&token, &asked.key)?;
+        let decoding = guests.decoding.lock();
         let photo = plainly(Project::check_photo(&file))?;
         drop(decoding);
 
-        shared.session.change(|| {
-            let (project, guest) = shared.guest(&token, &asked.key)?;
+        guests.session.change(|| {
+            let (project, guest) = guests.guest(&token, &asked.key)?;
             let name = invitation.note(project.receive_photo(&guest, &asked.class, &photo));
             Ok(json!({ "name": plainly(name)? }))
         })

@@ -5,10 +5,7 @@ use std::sync::Arc;
 use ffp2p_net::{Config, DEFAULT_PORT, Listen, lan_address};
 use serde_json::{Value, json};
 
-use super::{
-    guests,
-    open_invitation::{OpenInvitation, SavedInvitation},
-};
+use super::{guests, open_invitation::OpenInvitation, saved_invitation::SavedInvitation};
 use crate::{
     app::dashboard::{
         home::{PageError, session::Session},

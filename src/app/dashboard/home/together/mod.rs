@@ -8,6 +8,8 @@ pub(super) mod helper;
 pub(super) mod inviting;
 pub(super) mod joining;
 pub(super) mod open_invitation;
+pub(super) mod saved_invitation;
+mod sealing;
 
 use std::{sync::Arc, thread, time::Duration};
 

@@ -2,31 +2,25 @@
 //!
 //! A run with members starts paused. It takes only seconds, so a host that began at once could vanish before anybody
 //! had the data.
-//!
-//! Rule: it is on disk only until the user ends the invitation, and counts only for a day.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
     net::{IpAddr, SocketAddr},
-    path::PathBuf,
     sync::atomic::{AtomicUsize, Ordering},
-    time::{Duration, Instant, SystemTime},
+    time::{Duration, Instant},
 };
 
-use ffp2p_files::atomic_file::replace_private;
 use ffp2p_net::Config;
 use ffp2p_proto::NodeId;
 use parking_lot::{Mutex, RwLock};
-use serde::{Deserialize, Serialize};
 
+use super::saved_invitation::{SHORT_LENGTH, SavedInvitation};
 use crate::{
     app::{
         awake::Awake,
         dashboard::home::{
             PageError,
-            access::{PASSWORD_LENGTH, is_same},
-            error::failed,
+            access::is_same,
             training::{Announced, Phase, Training, run_name},
         },
     },
@@ -40,7 +34,6 @@ use crate::{
         },
     },
     project::{Kind, Project, ProjectError, Projects},
-    system::naming::random_text,
 };
 
 /// The longest wait for machines that fetch features.
@@ -167,14 +160,20 @@ impl OpenInvitation {
         contributing_line(&self.name)
     }
 
+    /// The fragment of the link: the key with which guests encrypt.
+    pub(in crate::app::dashboard::home) fn public_key(&self) -> String {
+        self.saved.lock().key.public_text()
+    }
+
+    /// The link without its fragment.
     pub(in crate::app::dashboard::home) fn link(&self) -> String {
         format!("http://{}/{}", self.at, self.saved.lock().token)
     }
 
     /// The address that people type; the link once the short one no longer works.
     pub(in crate::app::dashboard::home) fn short_address(&self) -> String {
-        let SavedInvitation { token, code, .. } = self.saved();
-        format!("{}/{}", self.at, if self.takes_codes() { code } else { token })
+        let SavedInvitation { token, short, .. } = self.saved();
+        format!("{}/{}", self.at, if self.takes_codes() { short } else { token })
     }
 
     fn takes_codes(&self) -> bool {
@@ -183,10 +182,10 @@ impl OpenInvitation {
 
     /// Whether this is the end of the short address. A phone may have typed its first letter as a capital.
     pub(super) fn accepts_code(&self, typed: &str) -> bool {
-        if typed.len() != CODE_LENGTH || !self.takes_codes() {
+        if typed.len() != SHORT_LENGTH || !self.takes_codes() {
             return false;
         }
-        let is_right = is_same(typed.to_ascii_lowercase().as_bytes(), &self.saved.lock().code);
+        let is_right = is_same(typed.to_ascii_lowercase().as_bytes(), &self.saved.lock().short);
         self.wrong_codes.fetch_add(usize::from(!is_right), Ordering::Relaxed);
         is_right
     }
@@ -349,62 +348,4 @@ pub(super) fn in_words(error: &ProjectError) -> String {
         return "the host could not do this; tell the host, and try again".to_owned();
     };
     text.clone()
-}
-
-/// A saved invitation that is older is not opened again: its host has forgotten it.
-const MAX_SAVED_AGE: Duration = Duration::from_hours(24);
-
-/// The letters of the address that people type.
-pub(super) const CODE_LENGTH: usize = 6;
-
-/// What opens an invitation again after a restart, under the same addresses.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-pub(super) struct SavedInvitation {
-    pub(super) project_id: String,
-    /// The project's name when the invitation began.
-    pub(super) project_name: String,
-    /// The end of the link.
-    pub(super) token: String,
-    /// The end of the short address, which leads to the link.
-    pub(super) code: String,
-    /// Whether guests see the score and may try the model.
-    pub(super) shows_model: bool,
-    began: SystemTime,
-}
-
-fn saved_path(projects: &Projects) -> PathBuf {
-    projects.path().join(".invitation")
-}
-
-impl SavedInvitation {
-    pub(super) fn new(project: &Project) -> Result<Self, PageError> {
-        Ok(Self {
-            project_id: project.id(),
-            project_name: project.name().to_owned(),
-            token: random_text(PASSWORD_LENGTH).map_err(failed)?,
-            code: random_text(CODE_LENGTH).map_err(failed)?,
-            shows_model: true,
-            began: SystemTime::now(),
-        })
-    }
-
-    pub(super) fn load(projects: &Projects) -> Option<Self> {
-        let saved: Self = serde_json::from_slice(&fs::read(saved_path(projects)).ok()?).ok()?;
-        let is_whole = saved.token.len() == PASSWORD_LENGTH && saved.code.len() == CODE_LENGTH;
-        (is_whole && saved.began.elapsed().is_ok_and(|age| age < MAX_SAVED_AGE)).then_some(saved)
-    }
-
-    /// Writes the invitation to disk. If that fails, it only lasts until ffp2p ends.
-    pub(super) fn save(&self, projects: &Projects) {
-        let json = serde_json::to_vec(self).unwrap_or_default();
-        if let Err(error) = replace_private(&saved_path(projects), &json) {
-            tracing::warn!(%error, "the invitation will not outlive a restart");
-            forget_saved(projects);
-        }
-    }
-}
-
-pub(in crate::app::dashboard::home) fn forget_saved(projects: &Projects) {
-    // There may be none.
-    let _ = fs::remove_file(saved_path(projects));
 }

@@ -1,6 +1,6 @@
 // The guests' page: a name, and then a card for each class with the guest's own photos.
 
-import { Refusal, address, ask, keepKey, recallKey } from './api.js';
+import { Refusal, ask, enrol, forgetProposal, recallKey, thumbnail } from './api.js';
 import { drawModel } from './model.js';
 import { reduced } from './reduce.js';
 import { count } from '../format.js';
@@ -106,7 +106,7 @@ function card(id) {
     heading.focus({ preventScroll: true });
     await refresh();
   };
-  const tile = (/** @type {string} */ photo) => make('li', {}, make('img', { src: address('thumbnail', { photo }), alt: 'Your photo' }),
+  const tile = (/** @type {string} */ photo) => make('li', {}, thumbnail(photo),
     make('button', { type: 'button', ariaLabel: 'Remove this photo', onclick: () => remove(photo) }, '×'));
   const ways = make('div', { className: 'ways' }, make('label', { className: 'open' }, 'Take a photo', camera), make('label', { className: 'open' }, 'Choose photos', gallery));
   const item = make('li', { className: 'class' }, heading, ways, list, more);
@@ -158,9 +158,13 @@ function draw({ project, host, classes, training, own }) {
   document.title = `${project} - ffp2p`;
   say(element('title'), project);
   say(element('about'), own ? `You are adding photos as ${own.name}.` : `${host} invites you to teach a model with your photos.`);
-  say(element('privacy'), `Your photos go to ${host}, and are not encrypted on the way. The host can see them, and may show them to the room or share them with machines that help to train.`);
+  say(element('privacy'), `Your photos go to ${host}, encrypted against listeners. The host can see them, and may show them to the room or share them with machines that help to train.`);
   [element('welcome').hidden, element('classes').hidden, element('standing').hidden] = [own !== null, own === null, own === null];
-  if (wasIn && !own) tell('', 'The host has taken your photos out.');
+  if (wasIn && !own) {
+    tell('', 'The host has taken your photos out.');
+    forgetProposal();
+  }
+  if (!wasIn && own) tell('');
   wasIn = own !== null;
   drawModel(own?.model?.results, classes);
   if (!own) return element('preview').replaceChildren(...classes.map(({ name }, at) => tag(name, classColour(at))));
@@ -193,7 +197,7 @@ function fail(error) {
 
 element('naming').addEventListener('submit', async (event) => {
   event.preventDefault();
-  keepKey((await ask('name', {}, /** @type {HTMLInputElement} */ (element('name')).value)).key);
+  await enrol(/** @type {HTMLInputElement} */ (element('name')).value);
   tell('');
   await refresh();
   element('classes').querySelector('h2')?.focus();

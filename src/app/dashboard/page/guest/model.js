@@ -1,10 +1,10 @@
 // What a guest sees of the model: its score, its answer for a new photo, and the guest's photos that it missed.
 
-import { address, ask } from './api.js';
+import { ask, thumbnail } from './api.js';
 import { forTrying } from './reduce.js';
 import { count, percent } from '../format.js';
 import { classColour, tag } from '../home/class_colours.js';
-import { keyed, make, refill } from '../home/dom.js';
+import { make } from '../home/dom.js';
 import { element, input, say } from '../home/parts.js';
 
 /**
@@ -19,6 +19,9 @@ const MAX_MISSED = 24;
 
 /** Counts the questions, so that a late answer does not replace a newer one. */
 let asked = 0;
+
+/** The missed photos that are shown. Their pictures are fetched anew only when this changes. */
+let listed = '';
 
 /**
  * @param {File} file
@@ -64,7 +67,11 @@ export function drawModel(results, classes) {
   const nameOf = (/** @type {string} */ id) => classes.find((it) => it.id === id)?.name ?? 'a deleted class';
   element('missed').hidden = missed.length === 0;
   say('missed-title', `It missed ${count(missed.length, 'photo')} of yours`);
-  refill(element('missed-photos'), missed.slice(0, MAX_MISSED).map((it) => keyed(it.name, make('li', {},
-    make('img', { src: address('thumbnail', { photo: it.name }), alt: 'Your photo', loading: 'lazy' }),
-    make('span', { className: 'hint' }, `${nameOf(it.class)}, seen as ${nameOf(it.seen)}`)))));
+  const shown = missed.slice(0, MAX_MISSED);
+  const list = shown.map((it) => `${it.name} ${nameOf(it.class)} ${nameOf(it.seen)}`).join('\n');
+  if (list === listed) return;
+  listed = list;
+  element('missed-photos').replaceChildren(...shown.map((it) => make('li', {},
+    thumbnail(it.name),
+    make('span', { className: 'hint' }, `${nameOf(it.class)}, seen as ${nameOf(it.seen)}`))));
 }

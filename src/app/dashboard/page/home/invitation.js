@@ -7,7 +7,7 @@ import { plain } from './wording.js';
 /**
  * @typedef {object} Shown The parts of the program's answer that concern invitations.
  * @property {string} name
- * @property {{ link: string, short: string, qr: string[], line: string, problem: string | null, shows_model: boolean } | null} [invitation]
+ * @property {{ link: string, key: string, short: string, qr: string[], line: string, problem: string | null, shows_model: boolean } | null} [invitation]
  * @property {{ host: string, words: string } | null} [joined]
  * @property {{ photos: Record<string, number>, waiting: number }[]} [contributors]
  * @property {{ shared: boolean }} sharing
@@ -32,12 +32,12 @@ export function drawInvitation(shown, change) {
   Object.assign(element('uninvite'), { hidden: !invitation, onclick: press('uninvite') });
   element('invitation').hidden = !invitation;
   say('invite-words', invitation
-    ? 'Photos from phones come to this machine, and are not encrypted on the way. Machines keep theirs, train along, and get the model and its data. Unless it is locked, any machine on this network can join.'
+    ? 'Photos from phones come to this machine, encrypted against listeners. Machines keep theirs, train along, and get the model and its data. Unless it is locked, any machine on this network can join.'
     : 'Let others on this network add photos, from a phone or their own machine.');
   element('invite-problem').hidden = !invitation?.problem;
   say('invite-problem', invitation?.problem ? plain(invitation.problem).text : '');
   if (!invitation) return;
-  say('invite-link', invitation.link);
+  say('invite-link', `${invitation.link}#${invitation.key}`);
   say('invite-line', invitation.line);
   say('invite-secret', secret ?? '');
   drawCode('invite-qr', invitation.qr);
