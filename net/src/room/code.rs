@@ -23,6 +23,9 @@ const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 const GROUP: usize = 4;
 const SYMBOLS: usize = 3 * GROUP;
 
+/// Begins the code of an invitation, which no machine remembers.
+const GUEST: &str = "guest-";
+
 /// Memory cost in KiB; with [`PASSES`], OWASP's 2023 minimum.
 const MEMORY: u32 = 19 * 1024;
 
@@ -45,7 +48,8 @@ impl Code {
             return Err(RoomError::Length);
         }
 
-        let text = as_generated(typed).unwrap_or_else(|| typed.to_owned());
+        let text =
+            as_generated(typed).or_else(|| as_guest(typed)).unwrap_or_else(|| typed.to_owned());
         let params = Params::new(MEMORY, PASSES, 1, None).map_err(|_| RoomError::Length)?;
         let mut key = [0; 32];
         Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
@@ -57,6 +61,14 @@ impl Code {
     pub(super) fn generate() -> Result<Self, RoomError> {
         let symbols = random::<SYMBOLS>()?.map(|byte| ALPHABET[usize::from(byte) % ALPHABET.len()]);
         Self::new(&grouped(&symbols))
+    }
+
+    pub(super) fn generate_for_guests() -> Result<String, RoomError> {
+        Ok(format!("{GUEST}{}", Self::generate()?.text))
+    }
+
+    pub(super) fn is_for_guests(&self) -> bool {
+        as_guest(&self.text).is_some()
     }
 
     pub(crate) fn text(&self) -> &str {
@@ -99,6 +111,11 @@ fn as_generated(typed: &str) -> Option<String> {
     }
     let is_code = symbols.len() == SYMBOLS && symbols.bytes().all(|byte| ALPHABET.contains(&byte));
     is_code.then(|| grouped(symbols.as_bytes()))
+}
+
+fn as_guest(typed: &str) -> Option<String> {
+    let code = as_generated(typed.trim().to_ascii_lowercase().strip_prefix(GUEST)?)?;
+    Some(format!("{GUEST}{code}"))
 }
 
 #[cfg(test)]

@@ -35,6 +35,11 @@ pub enum RoomError {
     /// The code is too short or too long.
     #[error("a code or a secret has {MIN_CODE} to {MAX_CODE} characters, on one line")]
     Length,
+    /// The code is an invitation's.
+    #[error(
+        "that is an invitation's code, which is not remembered; type it at `ffp2p join --secret`"
+    )]
+    ForGuests,
     /// The room's file cannot be used.
     #[error("{}: {why}; `ffp2p room join` or `ffp2p room leave` replaces it", path.display())]
     Unreadable {
@@ -173,6 +178,20 @@ impl Room {
         Ok(Code::generate()?.text().to_owned())
     }
 
+    /// A new code for an invitation. A machine can enter its room, but never remembers it.
+    ///
+    /// # Errors
+    /// If the system gives no random numbers.
+    pub fn new_guest_code() -> Result<String, RoomError> {
+        Code::generate_for_guests()
+    }
+
+    /// Whether this is the room of an [invitation's code](Self::new_guest_code).
+    #[must_use]
+    pub fn is_for_guests(&self) -> bool {
+        self.opened().is_ok_and(|state| state.record.code.is_for_guests())
+    }
+
     /// Reads the room's file. A machine without a room gets a new one.
     ///
     /// # Errors
@@ -297,7 +316,7 @@ impl Room {
         Arc::ptr_eq(&self.0, &other.0)
     }
 
-    /// Moves to the room of this code, and remembers it unless the present one was given.
+    /// Moves to the room of this code, and remembers it unless the present one was given or it is an invitation's.
     ///
     /// # Errors
     /// If the code is too short or too long, or cannot be stored.
@@ -305,7 +324,7 @@ impl Room {
         let code = Code::new(code)?;
         let state = self.opened()?;
         match (&self.0.folder, state.is_given) {
-            (Some(folder), false) if state.file.is_some() => {
+            (Some(folder), false) if state.file.is_some() && !code.is_for_guests() => {
                 remember_in(folder, code)?;
                 self.follow_file();
             }
@@ -514,6 +533,10 @@ fn load_remembered(folder: Option<&Path>) -> Result<(Record, Option<RoomFile>), 
 }
 
 fn remember_in(folder: &Path, code: Code) -> Result<(), RoomError> {
+    if code.is_for_guests() {
+        return Err(RoomError::ForGuests);
+    }
+
     let file = RoomFile::remembered(folder);
     // A damaged file is replaced.
     let present = file.read().unwrap_or_default();
