@@ -24,7 +24,7 @@ mod commands {
     mod machine;
     mod models;
     mod orientation;
-    mod pages;
+    pub(crate) mod pages;
     mod pipes;
     mod private_samples;
     mod real_sizes;
@@ -52,6 +52,7 @@ mod lan {
     mod room;
     mod sweeps;
     mod transfers;
+    mod ways_in;
 }
 
 mod library {

@@ -407,7 +407,7 @@ impl Project {
         Ok(self.settings()?.secret)
     }
 
-    /// Locks or opens its later runs.
+    /// Gives its later runs a secret of their own, or with `None` the room's code.
     ///
     /// # Errors
     /// If the settings cannot be read or written.
@@ -423,7 +423,7 @@ impl Project {
         }
         Settings::read(&path).or_else(|error| {
             refused(format!(
-                "{} cannot be read ({error}); repair it, or delete it and then choose the lock and the label column again",
+                "{} cannot be read ({error}); repair it, or delete it and then choose the label column again",
                 shown_path(&path)
             ))
         })

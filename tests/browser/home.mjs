@@ -150,7 +150,7 @@ async function cameraAndFiles(browser, page) {
   agree(await exported(browser, await download(page, 'Web page'), ask), model, unseen, 'the exported page');
 
   await click(page, 'Share');
-  await shows(page, 'share-state', 'Shared on this network.', 'the finished run is shared');
+  await shows(page, 'share-state', 'Shared with the machines of your room.', 'the finished run is shared');
   const line = await page.locator('#join').textContent();
   ffp2p(...line.split(' ').slice(1), ...network, '--store=none', '--out=copy.safetensors', '--exit-when-done');
   const hash = (file) => JSON.parse(ffp2p('inspect', file, '--json')).model;

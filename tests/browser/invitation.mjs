@@ -125,16 +125,17 @@ async function guestMeetsModel(page, browser, link) {
   await picture(phone, join(out, 'invitation-phone.png'), PHONE);
   await page.getByRole('switch', { name: 'Guests can try the model' }).click();
   await phone.locator('#model').waitFor({ state: 'hidden' });
-  const status = await phone.evaluate(async (link) => (await fetch(`${link}/predict`, { method: 'POST', body: 'x' })).text(), link);
+  const status = await phone.evaluate(async (link) => (await fetch(`${link.split('#')[0]}/predict`, { method: 'POST', body: 'x' })).text(), link);
   check(status.includes('switched trying off'), 'the host can switch that off');
   return phone;
 }
 
 /** A host stays for a moment after the end of its invitation, so that every member can read of it. */
-async function networkEmpties() {
+async function networkEmpties(code) {
+  put('code', code);
   const deadline = AbortSignal.timeout(FAREWELL_PATIENCE);
   while (!deadline.aborted) {
-    const runs = machine.start('runs', '--json');
+    const runs = machine.start('runs', '--json', '--secret=code');
     await runs.ended;
     if (!runs.lines.some((line) => /"event":"(run|invitation)"/.test(line))) return true;
   }
@@ -158,24 +159,20 @@ await main(async () => {
 
   const named = await browser.newPage();
   await named.goto(link);
-  const { key } = await named.evaluate(async (link) => (await fetch(`${link}/name`, { method: 'POST', body: 'Table 1' })).json(), link);
-  check(await page.getByRole('switch', { name: /secret/ }).count() === 1, 'there is one lock');
-  for (const secret of ['.', '^$']) {
-    await page.locator('#invite-lock').click();
-    await shows(page, 'invite-secret', secret, 'it is switched');
-  }
-  const state = await named.evaluate(async (address) => (await fetch(address)).json(), `${link}/state?key=${key}`);
-  check(state.own?.name === 'Table 1', 'a guest without a photo stays');
   const shades = await reduceStripes(named, false);
   check(Math.max(...shades) - Math.min(...shades) < 110, `fine stripes become grey: ${Math.min(...shades)} to ${Math.max(...shades)}`);
   check((await reduceStripes(named, true)).includes('fingerprinting'), 'and a scrambled canvas is refused');
 
   const other = await openPage(machine);
-  const runs = await other.page.evaluate(async () => (await import('/home/api.js')).ask('', 'runs'));
+  const secret = await page.locator('#invite-secret').textContent();
+  await other.page.getByLabel('Code', { exact: true }).fill(secret);
+  await click(other.page, 'Enter');
+  await shows(other.page, 'runs', 'teacher invites you', 'the code shows the invitation');
+  const runs = await other.page.evaluate(async (secret) => (await import('/home/api.js')).ask('', 'runs', { secret }), secret);
   const ended = '0'.repeat(16) + runs.find((it) => it.kind === 'invitation').run.slice(16);
   await other.page.route('**/do?*', (route) => {
     const request = route.request().postDataJSON();
-    if (!request.runs || other.hasListed) return route.continue();
+    if (!request.runs?.secret || other.hasListed) return route.continue();
     // The first list has an invitation of the same project that has ended since.
     other.hasListed = true;
     return route.fulfill({ json: [{ kind: 'invitation', name: 'signs', host: 'teacher', run: ended, words: '' }] });
@@ -223,7 +220,7 @@ await main(async () => {
   await picture(other.page, join(out, 'invitation-contributor.png'), SCREEN);
   const { models: listed } = await other.page.evaluate(async () => (await import('/home/api.js')).ask('', 'overview'));
   check(new Set(listed.map((it) => it.run)).size === listed.length, 'lists that model once');
-  check(await networkEmpties(), 'and finds nothing on the network');
+  check(await networkEmpties(secret), 'and finds nothing on the network');
 
   await host.run('projects', 'add', 'tuned', 'mine');
   const tuned = join(host.home, '.local/share/ffp2p/projects/tuned');

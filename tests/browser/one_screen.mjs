@@ -144,7 +144,7 @@ async function projector(page) {
 
 async function inviting(page) {
   await click(page, 'Invite others');
-  await shows(page, 'invite-words', 'not encrypted', 'the invitation says where the photos go');
+  await shows(page, 'invite-words', 'encrypted against listeners', 'the invitation says where the photos go');
   for (const [button, id, start] of [['Copy the link', 'invite-link', 'http://'], ['Copy the line for machines', 'invite-line', 'ffp2p join ']]) {
     await click(page, button);
     await page.locator(`[data-copies="${id}"]`).filter({ hasText: 'Copied' }).waitFor();
@@ -188,15 +188,15 @@ async function table(page) {
 
 async function helping(browser, host) {
   await host.getByLabel('The column to learn').selectOption('label');
-  await host.locator('#lock').click();
   await host.locator('#share').click();
-  await shows(host, 'share-state', 'Shared on this network.', 'a locked run is shared');
+  await shows(host, 'share-state', 'Shared with the machines of your room.', 'a run is shared');
   const page = await machine(browser, 'helper');
-  for (const [secret, id, text] of [['a wrong guess', 'unlock-words', 'No run has this secret'], [await host.locator('#secret').textContent(), 'runs', 'patients']]) {
-    await page.getByLabel('Secret', { exact: true }).fill(secret);
-    await click(page, 'Unlock');
+  for (const [secret, id, text] of [['a wrong guess', 'unlock-words', 'No other machine answers'], [await host.locator('#secret').textContent(), 'runs', 'patients']]) {
+    await page.getByLabel('Code', { exact: true }).fill(secret);
+    await click(page, 'Enter');
     await shows(page, id, text, `another machine’s page says "${text}"`);
   }
+  await page.reload();
   await page.getByRole('button', { name: /^(Join|Get the model): patients/ }).click();
   await shows(host, 'fetched', 'fetched the', 'a click joins the run');
   // The run is short. Once it has ended, the button no longer changes from Leave to Close.

@@ -5,7 +5,7 @@
 // Only the host has the pretrained networks. It needs root.
 
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 
 import { PATIENCE, accessible, check, drop, main, picture, until } from './browser.mjs';
@@ -76,7 +76,7 @@ async function refusals(guest, link, ended, hostAddress) {
   const { key } = JSON.parse((await request(guest, `${link}/name`, '<b>second</b>'))[1]);
   const { classes, own } = JSON.parse((await request(guest, `${link}/state?key=${key}`))[1]);
   check(own.photos.length === 0, 'a second guest is shown none of the photos');
-  const photo = new URL(await guest.locator('.photos img').first().getAttribute('src'), link).searchParams.get('photo');
+  const photo = await guest.locator('.photos img').first().getAttribute('data-photo');
   const adding = `${link}/photo?key=${key}&class=${encodeURIComponent(classes[0].id)}`;
   const token = new URL(hostAddress).searchParams.get('token');
   await refuses('an action of the host', `/do?token=${token}`, '{"project":"signs","change":{"remove":{}}}', 'guests can only');
@@ -105,14 +105,18 @@ async function accuracy(model) {
 
 /** The guest gives a name and its third, by taps alone. */
 async function addAsGuest(guest, link, classes) {
+  const sent = [];
+  guest.on('request', (it) => sent.push(it.url(), it.postDataBuffer()?.toString('latin1') ?? ''));
   await guest.goto(link);
-  await shows(guest, 'privacy', 'not encrypted on the way', 'the guest is told where its photos go');
+  await shows(guest, 'privacy', 'encrypted against listeners', 'the guest is told where its photos go');
   await photograph(guest, 'welcome', PHONE);
   await guest.getByLabel('Your name', { exact: true }).last().fill('Table 1');
-  await guest.keyboard.press('Enter');
+  // A double tap.
+  await guest.locator('#naming').evaluate((form) => [form.requestSubmit(), form.requestSubmit()]);
   for (const name of classes) await guest.getByLabel(`Choose photos for ${name}`).setInputFiles(filesIn(join(folder, 'guest', name)));
   const count = new Set(filesIn(join(folder, 'guest')).map((it) => readFileSync(it, 'hex'))).size;
   await shows(guest, 'standing', `Your ${count} photos have arrived`, 'the photos of the guest arrive');
+  check(!sent.some((it) => /Table 1|JFIF|key=/.test(it)), 'no name, photo or key is sent in the clear');
   await guest.reload();
   await shows(guest, 'standing', `Your ${count} photos have arrived`, 'a reload keeps them its own');
   check(await guest.evaluate(() => document.documentElement.scrollWidth <= innerWidth), 'its page fits a phone');
@@ -138,8 +142,10 @@ await main(async () => {
   const link = await invite(page);
   check(link !== ended && link.startsWith(`http://${host.address}:`), `a new invitation has a new link, ${link}`);
   const line = await page.locator('#invite-line').textContent();
-  check((await machine.run('runs')).some((it) => it.includes(line)), `ffp2p runs shows ${line}`);
-  const member = machine.start(...line.replace('MY-PHOTOS', 'mine').split(' ').slice(1), '--json');
+  writeFileSync(join(folder, 'code'), await page.locator('#invite-secret').textContent());
+  check(!(await machine.start('runs').says(/room/)).includes('signs'), 'without the code, ffp2p runs shows no invitation');
+  check((await machine.run('runs', '--secret=code')).some((it) => it.includes(line.replace(' --secret', ''))), `with it, it shows ${line}`);
+  const member = machine.start(...line.replace('MY-PHOTOS', 'mine').replace('--secret', '--secret=code').split(' ').slice(1), '--json');
   await member.says(/"stage":"features"/);
   const before = machine.sentBytes();
   await member.says(/arrived at teacher/);
@@ -151,7 +157,8 @@ await main(async () => {
   check(remote.length > 0.98 * mine.length && remote.every((it) => statSync(it).size < RECORD), 'the host has only their features');
   await shows(page, 'contributors', `pc-02: ${remote.length} photos`, 'the host sees the photos of the machine');
   await shows(page, 'contributors', `Table 1: ${count} photos`, 'and those of the guest');
-  await refusals(guest, link, ended, address);
+  check(await page.locator('#contributors li').count() === 2, 'a double tap has made one guest');
+  await refusals(guest, ...[link, ended].map((it) => it.split('#')[0]), address);
   await shows(page, 'contributors', '<b>second</b>', 'a name is text');
 
   await click(page, 'Train');
@@ -170,7 +177,7 @@ await main(async () => {
   await shows(guest, 'standing', `trained with ${count} of them; the next training will include the rest`, 'a late photo is not said to be in the model');
   mkdirSync(join(folder, 'late', classes[1]), { recursive: true });
   filesIn(join(folder, 'test', classes[1])).slice(0, 5).forEach((file, at) => copyFileSync(file, join(folder, 'late', classes[1], `${at}.jpg`)));
-  const late = phone.start('join', '--run', 'signs', '--data', 'folder:late', '--json', '--exit-when-done');
+  const late = phone.start('join', '--run', 'signs', '--data', 'folder:late', '--secret=code', '--json', '--exit-when-done');
   await late.says(/latest training was without them; they will be in the next/);
   check(!late.lines.some((it) => DONE.test(it)), 'nor is a late machine told "done"');
   await shows(page, 'contributors', 'phone: 5', 'the host sees it arrive');

@@ -41,6 +41,13 @@ impl Page {
         (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
     }
 
+    /// Carries out a request of the project's page, which must succeed.
+    pub(crate) fn act(&self, request: &Value) -> Value {
+        let (status, body) = self.send("POST /do", &request.to_string());
+        assert_eq!(status, 200, "{request}: {body}");
+        serde_json::from_str(&body).unwrap()
+    }
+
     fn ask(&self, line: &str) -> String {
         let (status, body) = self.send(line, "");
         assert_eq!(status, 200, "{line}: {body}");

@@ -1,10 +1,10 @@
-//! A machine without ffp2p pastes one line, and trains. It needs curl and `script`.
+//! A machine without ffp2p pastes one line, and trains. It needs curl.
 
 #![cfg(target_os = "linux")]
 
 use std::{
     fs,
-    io::{BufRead as _, BufReader, Read as _, Write as _},
+    io::{BufRead as _, BufReader},
     path::Path,
     process::{Child, Command, Stdio},
 };
@@ -27,12 +27,12 @@ const RUN: [&str; 7] = [
     "--nice",
 ];
 
-struct Invitation {
+pub(super) struct Invitation {
     child: Child,
     /// The line for this system.
-    line: String,
+    pub(super) line: String,
     /// Everything that it printed.
-    lines: Vec<String>,
+    pub(super) lines: Vec<String>,
 }
 
 impl Drop for Invitation {
@@ -55,7 +55,7 @@ fn invite(lan: &Lan, secret: &str) -> (Node, Invitation) {
     (node, start(on_first(&["invite", "--peer=127.0.0.1:4477"])))
 }
 
-fn start(mut command: Command) -> Invitation {
+pub(super) fn start(mut command: Command) -> Invitation {
     let mut child = process::spawn(command.stdout(Stdio::piped()));
     let lines = BufReader::new(child.stdout.as_mut().unwrap()).lines().map(Result::unwrap);
     let lines: Vec<_> = lines.take_while(|line| !line.starts_with("Ctrl-C")).collect();
@@ -72,9 +72,10 @@ fn shell(lan: &Lan, home: &Path, line: &str) -> Command {
     command
 }
 
-fn paste(lan: &Lan, home: &Path, invitation: &Invitation) -> Node {
+pub(super) fn paste(lan: &Lan, home: &Path, invitation: &Invitation) -> Node {
     // Only events may go to standard output, and killing the shell must end the node.
-    let line = invitation.line.replace(")) && ./ffp2p", ")) >&2 && exec ./ffp2p");
+    let line = invitation.line.replace(")) && ", ")) >&2 && ");
+    let line = line.replace("room join && ", "room join >&2 && exec ");
     let line = format!("export HF_HUB_OFFLINE=1; {line} --json --node-name=guest --threads=1");
     Node::start(shell(lan, home, &line))
 }
@@ -147,12 +148,10 @@ fn a_machine_that_is_invited_during_the_features_computes_some() {
 #[ignore = "long: run by .ci/run"]
 fn a_pasted_line_fetches_checks_and_joins() {
     let (Some(lan), home) = (Lan::new(2), tempfile::tempdir().unwrap()) else { return };
-    let (_first, invitation) = invite(&lan, "");
+    let (_first, invitation) = invite(&lan, r#"a secret's $HOME \n "quoted""#);
     let Outcome { code, err: complaint, .. } =
         said(shell(&lan, home.path(), &format!("s={}{}", "0".repeat(64), &invitation.line[66..])));
     assert!(code != 0 && !home.path().join("ffp2p").exists(), "{complaint}");
-    let script = said(shell(&lan, home.path(), "curl -fsS 10.77.0.1:4479")).out;
-    assert!(script.contains(&invitation.line), "{script}");
 
     paste(&lan, home.path(), &invitation)
         .wait_for("work", |event| event["event"] == "peer" && event["state"] == "joined");
@@ -160,90 +159,25 @@ fn a_pasted_line_fetches_checks_and_joins() {
 
 #[test]
 #[ignore = "long: run by .ci/run"]
-fn a_locked_run_gives_nothing_to_strangers() {
-    let (Some(lan), home) = (Lan::new(2), tempfile::tempdir().unwrap()) else { return };
-    let (_first, invitation) = invite(&lan, "correct horse");
-    for path in ["", "Linux-x86_64", "Linux-aarch64", "windows"] {
-        assert_ne!(
-            said(shell(&lan, home.path(), &format!("curl -fsS -o got 10.77.0.1:4479/{path}"))).code,
-            0
-        );
-    }
-    let Outcome { code, err: complaint, .. } = said(shell(&lan, home.path(), &invitation.line));
-    assert!(
-        !invitation.line.contains("horse") && code == 2 && complaint.contains("--secret"),
-        "{complaint}"
-    );
-}
-
-#[test]
-#[ignore = "long: run by .ci/run"]
 fn each_downloader_works_behind_a_proxy_and_beside_a_folder_ffp2p() {
     let Some(lan) = Lan::new(2) else { return };
-    let (_first, invitation) = invite(&lan, "");
+    let (_first, invitation) = invite(&lan, "correct horse");
     let installed =
         |tool: &str| Some(Path::new("/usr/bin").join(tool)).filter(|path| path.exists());
     for tool in ["curl", "wget", "python3"].into_iter().filter(|tool| installed(tool).is_some()) {
-        let short = invitation.lines.iter().filter(|line| line.starts_with(&format!("{tool} ")));
-        for line in short.chain([&invitation.line]) {
-            let home = tempfile::tempdir().unwrap();
-            let folder = home.path().join("ffp2p");
-            fs::create_dir(&folder).unwrap();
-            for name in [tool, "sha256sum", "chmod", "mv", "rm", "uname", "sed", "sh"] {
-                std::os::unix::fs::symlink(installed(name).unwrap(), folder.join(name)).unwrap();
-            }
-            let line = line.replace("| sh", "| sed 's/ join / --version /' | sh");
-            let line = line.replace("$x join ", "$x --version ");
-            let line = format!("PATH=$HOME/ffp2p; export http_proxy=http://127.0.0.1:9; {line}");
-            let Outcome { code, out, err: complaint } = said(shell(&lan, home.path(), &line));
-            assert!(code == 0 && out.contains(env!("CARGO_PKG_VERSION")), "{tool}: {complaint}");
-            assert_eq!(fs::read_dir(home.path()).unwrap().count(), 2);
+        let home = tempfile::tempdir().unwrap();
+        let folder = home.path().join("ffp2p");
+        fs::create_dir(&folder).unwrap();
+        for name in [tool, "sha256sum", "chmod", "mv", "rm"] {
+            std::os::unix::fs::symlink(installed(name).unwrap(), folder.join(name)).unwrap();
         }
+        let line = invitation.line.replace("$x join ", "$x --version ");
+        let line = format!("PATH=$HOME/ffp2p; export http_proxy=http://127.0.0.1:9; {line}");
+        let Outcome { code, out, err: complaint } = said(shell(&lan, home.path(), &line));
+        assert!(code == 0 && out.contains(env!("CARGO_PKG_VERSION")), "{tool}: {complaint}");
+        let names = fs::read_dir(home.path()).unwrap().map(|file| file.unwrap().file_name());
+        assert_eq!(names.filter(|name| name != ".local").count(), 2);
     }
-}
-
-#[test]
-#[ignore = "long: run by .ci/run"]
-fn a_mistyped_secret_is_asked_for_again() {
-    let (Some(lan), home) = (Lan::new(2), tempfile::tempdir().unwrap()) else { return };
-    let (_first, invitation) = invite(&lan, "correct horse");
-    fs::write(
-        home.path().join("line"),
-        invitation.line.replace("&& ./ffp2p", "&& exec ./ffp2p") + " --json",
-    )
-    .unwrap();
-    let mut terminal =
-        shell(&lan, home.path(), "exec timeout 120 script -qec 'tty >tty; exec sh line' /dev/null");
-    let mut child = process::spawn(terminal.stdin(Stdio::piped()).stdout(Stdio::piped()));
-    let mut keys = child.stdin.take().unwrap();
-    let mut screen = child.stdout.take().unwrap();
-    for (question, answer) in [
-        ("secret of the run: ", "co\n"),
-        ("try again", "correct hrose\n"),
-        ("that is not the secret", "correct horse\n"),
-        ("\"joined\"", "\x03"),
-    ] {
-        let mut seen = String::new();
-        let mut byte = [0];
-        while !seen.ends_with(question) {
-            assert!(screen.read_exact(&mut byte).is_ok(), "no {question} in:\n{seen}");
-            seen.push(byte[0].into());
-        }
-        // Turning the echo off discards what was typed before.
-        let tty = fs::read_to_string(home.path().join("tty")).unwrap();
-        let settings = || Command::new("stty").args(["-F", tty.trim()]).output().unwrap().stdout;
-        let echoes = || {
-            !String::from_utf8_lossy(&settings())
-                .split_whitespace()
-                .any(|setting| setting == "-echo")
-        };
-        while answer.ends_with('\n') && echoes() {
-            assert!(child.try_wait().unwrap().is_none(), "{seen}");
-        }
-        keys.write_all(answer.as_bytes()).unwrap();
-    }
-    std::io::copy(&mut screen, &mut std::io::sink()).unwrap();
-    child.wait().unwrap();
 }
 
 #[test]

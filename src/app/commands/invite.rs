@@ -1,11 +1,11 @@
 //! `ffp2p invite`: serves the program to this network, and prints the lines that fetch it and join the run.
 //!
-//! Rule: only the programs are served, and only to nearby addresses. For a locked run the address has a random part,
-//! and the secret itself is never sent.
+//! Rule: only the programs are served, to nearby machines that know the address's random part. The code is only in the
+//! lines, which go to standard output.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
-use ffp2p_net::{Config, DEFAULT_PORT, lan_address};
+use ffp2p_net::{Config, DEFAULT_PORT, Room, lan_address};
 
 use super::{
     shared::{access::unlocking, error::CommandError, signals::Signals},
@@ -14,8 +14,14 @@ use super::{
 use crate::{
     app::{
         cli::InviteArgs,
-        dashboard::http::{or_loopback, serve},
-        installer::{self, server},
+        dashboard::{
+            home::together::saved_code,
+            http::{or_loopback, serve},
+        },
+        installer::{
+            self,
+            server::{self, Entry},
+        },
         view::line,
     },
     env::Env,
@@ -47,24 +53,19 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
     let at = lan_address(listener.local_addr().map_err(failed)?);
     let is_offline = at.ip().is_unspecified();
     let at = or_loopback(at);
-    let searching = runtime()?;
-    let mut network = args.network.visitor()?;
-    let find = async |network: &mut Config| find_joinable(env, network, args.run.as_deref()).await;
-    let run = match searching.block_on(unlocking(&mut network, find)) {
-        Err(CommandError::NothingYet(_)) if args.run.is_none() => None,
-        found => Some(found?),
-    };
-    let token = Some(random_text(TOKEN_LENGTH).map_err(failed)?);
-    let token = token.map_or_else(String::new, |random| format!("/{random}"));
+    let (network, run) = runtime()?.block_on(find_target(&args))?;
+    let token = random_text(TOKEN_LENGTH).map_err(failed)?;
     let port = args.network.listen()?.first().map(SocketAddr::port).filter(|port| *port != 0);
     let port = port.unwrap_or(DEFAULT_PORT);
     let join = join_arguments(run.as_ref(), SocketAddr::new(at.ip(), port), &network);
+    let entry =
+        Entry { code: network.room.code()?, is_remembered: !network.room.is_for_guests(), join };
     line(&match run {
         Some(Joinable::Run(run)) => {
             format!("to join run {}, paste the line for each machine's system", run.label())
         }
         Some(Joinable::Invitation(invitation)) => format!(
-            "to help with {}, paste the line for each machine's system; to give photos too, end it with Ctrl-C and type ./{}",
+            "to help with {}, paste the line for each machine's system; to give photos too, end it with Ctrl-C and type ./{} --secret",
             invitation.name,
             contributing_line(&invitation.name)
         ),
@@ -76,7 +77,8 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
         }
         None => "no run was found; machines that paste their line wait for the next one".to_owned(),
     });
-    let routes = server::routes(programs, at, &token, &join);
+    let routes = server::routes(programs, at, &token, &entry);
+    line("\neach line holds the code that lets a machine in; give it only to those whom you trust");
     if is_offline {
         line(
             "\nthis machine has no IPv4 network, so these lines work only here; connect it and run `ffp2p invite` again",
@@ -84,6 +86,28 @@ pub(super) fn run(args: InviteArgs) -> Result<(), CommandError> {
     }
     line("\nCtrl-C ends the invitation; the run goes on");
     serve(runtime()?, listener, routes, signals.controls()).map_err(failed)
+}
+
+/// The network that machines are invited to, and its job. An invitation that the page has open comes before the room.
+async fn find_target(args: &InviteArgs) -> Result<(Config, Option<Joinable>), CommandError> {
+    let env = Env::process();
+    let asked = args.run.as_deref();
+    let mut network = args.network.visitor()?;
+    if !network.room.is_given()
+        && let Some(code) = saved_code()
+    {
+        let guests = Config { room: Room::in_memory(&code)?, ..network.clone() };
+        if let Ok(found @ Joinable::Invitation(_)) = find_joinable(env, &guests, asked).await {
+            return Ok((guests, Some(found)));
+        }
+    }
+
+    let find = async |network: &mut Config| find_joinable(env, network, asked).await;
+    let run = match unlocking(&mut network, find).await {
+        Err(CommandError::NothingYet(_)) if asked.is_none() => None,
+        found => Some(found?),
+    };
+    Ok((network, run))
 }
 
 /// Whether it was chosen on this machine, every shell passes it on as it is, and it cannot be taken for a flag.
@@ -111,5 +135,5 @@ fn join_arguments(run: Option<&Joinable>, peer: SocketAddr, network: &Config) ->
     if network.swarm != Config::default().swarm {
         text += &format!(" --swarm={}", network.swarm);
     }
-    if network.room.is_given() { text + " --secret" } else { text }
+    text
 }

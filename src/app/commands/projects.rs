@@ -187,7 +187,7 @@ fn show(project: &Project) {
             "",
             "those who have the secret".to_owned(),
         ),
-        None => (String::new(), "", "anybody on this network".to_owned()),
+        None => (String::new(), "", "this machine's room".to_owned()),
     };
     line(&format!(
         "`join` shares the data and the model with {audience}; `train` in its place does not"

@@ -143,7 +143,7 @@ impl TrainingJob {
         self.folder.join("model.safetensors")
     }
 
-    /// Lets a node serve the store without the secret that it had, after the owner has removed the lock.
+    /// Lets a node serve the store without the secret that it had, once the owner shares the project with the room.
     pub(crate) fn unlock(&self) {
         for run in fs::read_dir(self.store().join("runs")).into_iter().flatten().flatten() {
             // If the marker stays, the node refuses to start and names it.

@@ -14,6 +14,7 @@ use std::{
 };
 
 use ffp2p_files::{LockedFile, atomic_file::replace_private, open_private_file};
+use ffp2p_net::SECRET_VARIABLE;
 
 use super::shared::{backbone::may_download, error::CommandError, signals::Signals};
 use crate::{
@@ -86,13 +87,14 @@ pub(super) fn run(args: OpenArgs) -> Result<(), CommandError> {
 
 fn host(network: &NetworkArgs) -> Result<Host, CommandError> {
     if network.secret.is_some() {
-        let text = "--secret: each project has its own; lock the run on the page";
+        let text =
+            "--secret: the page shares with this machine's room; `ffp2p room join` enters another";
         return Err(CommandError::Usage(text.to_owned()));
     }
     let flags = network.to_flags();
     let visitor = network.visitor()?;
-    let secret = visitor.room.is_given().then(|| visitor.room.code()).transpose()?;
-    Ok(Host { flags, secret, visitor, may_download })
+    let has_secret = env::var_os(SECRET_VARIABLE).is_some_and(|secret| !secret.is_empty());
+    Ok(Host { flags, has_secret, visitor, may_download })
 }
 
 fn announce(access: &Access, at: SocketAddr) {

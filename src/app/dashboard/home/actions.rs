@@ -7,8 +7,7 @@ use serde_json::{Value, json};
 
 use super::{
     PageError,
-    access::PASSWORD_LENGTH,
-    error::{failed, refused},
+    error::refused,
     listing,
     session::Session,
     together::{inviting, joining},
@@ -17,7 +16,6 @@ use crate::{
     backbone::NetworkChoice,
     data::Task,
     project::{Init, Inputs, Project, Step},
-    system::naming::random_text,
 };
 
 /// A request. Most concern the project that it names.
@@ -41,6 +39,7 @@ enum Action {
     Overview {},
     Runs { secret: Option<String> },
     Join { run: String, photos: bool, secret: Option<String> },
+    Enter { code: String },
     HelpAny { on: bool },
     Leave {},
     Example {},
@@ -105,6 +104,7 @@ pub(super) fn answer(session: &Arc<Session>, request: Request) -> Result<Value, 
         Action::Overview {} => listing::overview(session),
         Action::Runs { secret } => joining::runs(session, secret.as_deref())?,
         Action::Join { run, photos, secret } => joining::join(session, run, photos, secret)?.into(),
+        Action::Enter { code } => joining::enter(session, &code)?,
         Action::HelpAny { on } => joining::help_with_any(session, on)?.into(),
         Action::Leave {} => joining::help_with_any(session, false)?.into(),
         Action::Example {} => session.change(|| projects.create_example())?.name().into(),
@@ -163,24 +163,12 @@ impl Change {
     }
 }
 
-/// Locks or unlocks a project. A shared run stays shared, and an invitation stays open, under the new lock.
-fn lock(session: &Arc<Session>, project: &Project, is_locked: bool) -> Result<(), PageError> {
-    if project.read_secret()?.is_some() == is_locked {
-        return Ok(());
-    }
-
-    let secret = if is_locked { Some(random_text(PASSWORD_LENGTH).map_err(failed)?) } else { None };
+/// Drops the project's own secret. What is shared under it is then shared with the room.
+fn use_room(session: &Session, project: &Project) -> Result<(), PageError> {
     let mut trainer = session.trainer();
-    project.set_secret(secret)?;
-    if trainer.state(project).shared {
-        trainer.share_anew(project)?;
-    }
-    drop(trainer);
-
-    if session.invitation_of(project).is_some() {
-        inviting::invite(session, project)?;
-    }
-    Ok(())
+    project.set_secret(None)?;
+    let state = trainer.state(project);
+    if state.shared && !state.invited { trainer.share(project, false) } else { Ok(()) }
 }
 
 /// Refuses a change that the project's processes rule out, and ends those that it would break.
@@ -242,7 +230,8 @@ fn apply(
             session.trainer().release(project, "the project's settings were changed");
             json!(project.set_network(network)?)
         }
-        Change::Lock { locked } => json!(lock(session, project, locked)?),
+        Change::Lock { locked: false } => json!(use_room(session, project)?),
+        Change::Lock { locked: true } => refused("the room's code locks it; reload the page")?,
         Change::Train { afresh } => {
             let beginning = if afresh { Init::Afresh } else { Init::Continue };
             json!(inviting::train(session, project, |_| Ok(beginning))?)

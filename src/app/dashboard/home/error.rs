@@ -4,6 +4,7 @@ use axum::{
     http::{StatusCode, header},
     response::{IntoResponse, Response},
 };
+use ffp2p_net::RoomError;
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 
@@ -34,6 +35,12 @@ impl From<ProjectError> for PageError {
 
 impl From<DataError> for PageError {
     fn from(error: DataError) -> Self {
+        Self::Usage(error.to_string())
+    }
+}
+
+impl From<RoomError> for PageError {
+    fn from(error: RoomError) -> Self {
         Self::Usage(error.to_string())
     }
 }

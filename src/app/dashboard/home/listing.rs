@@ -125,13 +125,15 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
     let trainer = session.trainer();
     let state = trainer.state(project);
     let is_shareable = trainer.is_shareable(project);
+    let code = trainer.code(project);
     drop(trainer);
 
     let problem = project.read_secret().err().map(|error| error.to_string());
     let secret = project.read_secret().unwrap_or_default();
-    let inherits_secret = secret.is_none() && session.host().secret.is_some();
+    let inherits_secret = secret.is_none() && session.host().has_secret;
     // Each shell sets a variable in its own way, so `join` asks for the secret.
-    let unlock = if secret.is_some() || inherits_secret { " --secret" } else { "" };
+    let unlock =
+        if secret.is_some() || inherits_secret || state.invited { " --secret" } else { "" };
     let join = format!("ffp2p join --run={}{unlock}", run_name(project));
 
     let steps = project.steps();
@@ -143,7 +145,7 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
     let invitation = session.invitation_of(project).map(|open| {
         let key = open.public_key();
         json!({
-            "qr": qr_code(&format!("{}#{key}", open.link())), "link": open.link(), "key": key, "short": open.short_address(), "line": open.line() + unlock,
+            "qr": qr_code(&format!("{}#{key}", open.link())), "link": open.link(), "key": key, "short": open.short_address(), "line": open.line(), "code": open.code(),
             "problem": open.problem(), "shows_model": open.shows_model(),
         })
     });
@@ -161,7 +163,7 @@ pub(super) fn project(session: &Session, project: &Project) -> Value {
         "classes": project.classes(), "table": project.table(),
         "inputs": project.inputs(), "model": trained.map(|trained| model(project, &trained)),
         "process": state.process, "sharing": state, "shareable": is_shareable, "fetched": fetches(project),
-        "secret": secret, "inherits_secret": inherits_secret, "problem": problem, "qr": qr_code(&join), "join": join,
+        "code": code, "secret": secret, "inherits_secret": inherits_secret, "problem": problem, "qr": qr_code(&join), "join": join,
         "federated": job.as_ref().is_some_and(|job| job.federation().is_some()),
         "quick": job.as_ref().and_then(TrainingJob::quick_accuracy), "tunes": job.is_some_and(|job| job.given().settings.tune.is_some()),
         "history": project.history(), "undo": undo, "log": project.job_id(), "network": network,

@@ -28,19 +28,18 @@ pub(crate) use error::PageError;
 pub(crate) struct Host {
     /// The network flags for the processes that train.
     pub(crate) flags: Vec<OsString>,
-    /// The secret of projects that have none of their own.
-    pub(crate) secret: Option<String>,
-    /// The network for looking around.
+    /// Whether the environment's secret takes the place of the room's code.
+    pub(crate) has_secret: bool,
+    /// The network for looking around, whose room may be out of date.
     pub(crate) visitor: Network,
     /// Decides whether the pretrained network of this description is downloaded.
     pub(crate) may_download: fn(&str) -> bool,
 }
 
 impl Host {
-    /// The network for looking around, with another secret than the environment's if one is given.
-    fn with_secret(&self, secret: Option<&str>) -> Result<Network, PageError> {
-        let secret = secret.map(Room::with_code).transpose();
-        let secret = secret.map_err(|error| PageError::Usage(error.to_string()))?;
-        Ok(Network { room: secret.unwrap_or(self.visitor.room.clone()), ..self.visitor.clone() })
+    /// The network for looking around: in the room of this code, or else in the one that the machine is in now.
+    fn network(&self, code: Option<&str>) -> Result<Network, PageError> {
+        let room = code.map(Room::in_memory).transpose()?.unwrap_or_default();
+        Ok(Network { room, ..self.visitor.clone() })
     }
 }

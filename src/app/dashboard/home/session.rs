@@ -206,7 +206,7 @@ impl Session {
             load_backbone(
                 Env::process(),
                 &spec,
-                NetworkSource::on(&self.host.visitor, self.host.may_download),
+                NetworkSource::on(&self.host.network(None)?, self.host.may_download),
                 &mut |_: &_| (),
             )?;
         }

@@ -3,6 +3,7 @@
 //! Rule: a project is open to the network only through [`Trainer::share`], or for the machines of its invitation. That
 //! lasts for one run, and any change to the examples ends it. So does the end of the invitation that began it.
 
+use ffp2p_net::Room;
 use serde::Serialize;
 
 use super::{
@@ -39,10 +40,17 @@ pub(super) struct State {
     pub(super) process: Option<Phase>,
     /// Whether a node runs for the project.
     pub(super) shared: bool,
+    /// Whether it runs for the machines of an invitation.
+    pub(super) invited: bool,
     /// Whether the project's node has read the data, and answers.
     listening: bool,
     /// Why the sharing has ended, unless the owner ended it.
     ended: Option<String>,
+}
+
+/// Who can reach the project when its owner shares it.
+fn audience(project: &Project) -> Result<Audience, PageError> {
+    Ok(project.read_secret()?.map_or(Audience::Room, Audience::Secret))
 }
 
 impl Trainer {
@@ -60,15 +68,21 @@ impl Trainer {
         State {
             process: training.map(Training::phase),
             shared: training.is_some_and(Training::is_shared),
+            invited: self.is_invited && training.is_some_and(Training::is_shared),
             listening: training
                 .is_some_and(|training| training.is_shared() && training.is_listening()),
             ended: ended.map(|ended| ended.why.clone()),
         }
     }
 
-    /// Who can reach the project when it is shared. Without a secret of its own, the environment's secret locks it.
-    fn audience(&self, project: &Project) -> Result<Audience, PageError> {
-        Ok(Audience::Network { secret: project.read_secret()?.or(self.host.secret.clone()) })
+    /// What lets another machine into the shared project; `None` if the environment gives that, or nothing is shared.
+    pub(super) fn code(&self, project: &Project) -> Option<String> {
+        match self.of(project).filter(|training| training.is_shared())?.audience() {
+            Audience::Secret(secret) => Some(secret.clone()),
+            // A room that cannot be opened ends the node, and the page then says why.
+            Audience::Room if !self.host.has_secret => Room::default().code().ok(),
+            Audience::Room | Audience::Nobody => None,
+        }
     }
 
     /// Ends the present process, unless it trains another project.
@@ -90,9 +104,9 @@ impl Trainer {
         &mut self,
         project: &Project,
         beginning: Init,
-        has_company: bool,
+        company: Option<Audience>,
     ) -> Result<(), PageError> {
-        let network = self.audience(project)?;
+        let has_company = company.is_some();
         self.make_way(project, "another training began")?;
 
         // An interrupted federated run cannot go on without its machines.
@@ -102,7 +116,7 @@ impl Trainer {
         let beginning = if is_stranded { Init::Afresh } else { beginning };
         let job = project.begin_job(beginning)?;
 
-        let audience = if has_company { network } else { Audience::Nobody };
+        let audience = company.unwrap_or(Audience::Nobody);
         self.training = Some(Training::start(job, audience, has_company, &self.host)?);
         self.is_invited = has_company;
         self.stamp.clear();
@@ -122,7 +136,7 @@ impl Trainer {
 
     /// Serves the project's run, finished or not. Unless `may_train` is set, no training begins.
     pub(super) fn share(&mut self, project: &Project, may_train: bool) -> Result<(), PageError> {
-        let audience = self.audience(project)?;
+        let audience = audience(project)?;
         if !may_train && !self.is_shareable(project) {
             let text = "the project has changed since it was trained; train it again to share it";
             return refused(text);
@@ -144,23 +158,27 @@ impl Trainer {
         Ok(())
     }
 
-    /// Goes on sharing under the project's present lock.
-    pub(super) fn share_anew(&mut self, project: &Project) -> Result<(), PageError> {
-        let is_invited = self.is_invited;
-        self.share(project, false)?;
-        self.is_invited = is_invited;
-        Ok(())
+    /// Ends a sharing with the machine's room, which the owner has not chosen for another room.
+    pub(super) fn end_sharing_with_room(&mut self) {
+        if self.training.as_ref().is_some_and(|training| *training.audience() == Audience::Room) {
+            self.end_sharing("this machine has entered another room");
+        }
     }
 
     pub(super) fn end_invited_sharing(&mut self) {
-        let Some(training) = &self.training else { return };
-        if !self.is_invited || !training.is_shared() {
-            return;
+        if self.is_invited {
+            self.end_sharing("the invitation was ended");
         }
+    }
+
+    fn end_sharing(&mut self, why: &str) {
+        let Some(training) = self.training.as_ref().filter(|training| training.is_shared()) else {
+            return;
+        };
 
         let project = training.project().clone();
         let why = match self.unshare(&project) {
-            Ok(()) => "the invitation was ended".to_owned(),
+            Ok(()) => why.to_owned(),
             Err(error) => error.to_string(),
         };
         self.ended = Some(EndedSharing { project_id: project.id(), why });
@@ -224,7 +242,8 @@ impl Trainer {
         }
         if Examples::of(&project) != *training.examples() {
             self.end("the project was changed");
-        } else if !self.audience(&project).is_ok_and(|audience| audience == *training.audience()) {
+        } else if !self.is_invited && audience(&project).ok().as_ref() != Some(training.audience())
+        {
             self.end("the project's settings were changed");
         }
         self.stamp = stamp;

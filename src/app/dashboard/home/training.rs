@@ -46,7 +46,10 @@ pub(super) enum Phase {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Audience {
     Nobody,
-    Network { secret: Option<String> },
+    /// The machine's room, or that of the environment's secret.
+    Room,
+    /// Those who have an invitation's code, or the project's own secret.
+    Secret(String),
 }
 
 /// What a process says of itself once it has read the data.
@@ -89,9 +92,9 @@ pub(super) fn run_name(project: &Project) -> String {
 }
 
 fn command(job: &TrainingJob, audience: &Audience) -> io::Result<Command> {
-    let Audience::Network { secret } = audience else {
+    if *audience == Audience::Nobody {
         return child_process::command(&["open", &format!("--train={}", job.project().name())]);
-    };
+    }
     let mut command = child_process::command(&["join", "--new", "--json", "--leave-on-eof"])?;
     command.arg(format!("--name={}", run_name(job.project())));
     command.arg("--store").arg(job.store()).args(job.given().to_flags());
@@ -99,9 +102,10 @@ fn command(job: &TrainingJob, audience: &Audience) -> io::Result<Command> {
     if !job.is_finished() {
         command.arg("--out").arg(job.out());
     }
-    match secret {
-        Some(secret) => _ = command.env(SECRET_VARIABLE, secret),
-        None => job.unlock(),
+    if let Audience::Secret(secret) = audience {
+        command.env(SECRET_VARIABLE, secret);
+    } else {
+        job.unlock();
     }
     Ok(command)
 }
@@ -258,8 +262,8 @@ impl Drop for Training {
     fn drop(&mut self) {
         let patience = match self.audience {
             Audience::Nobody => LEAVE_TIMEOUT,
-            Audience::Network { .. } if self.is_listening() => GOODBYE_TIMEOUT,
-            Audience::Network { .. } => Duration::ZERO,
+            Audience::Room | Audience::Secret(_) if self.is_listening() => GOODBYE_TIMEOUT,
+            Audience::Room | Audience::Secret(_) => Duration::ZERO,
         };
         self.child.stop(patience);
         // Its last events may still be on their way, and may bring a model.

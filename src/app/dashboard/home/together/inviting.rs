@@ -16,17 +16,12 @@ use crate::{
     text::shown,
 };
 
-/// Opens the invitation, or restarts it under the project's present lock with the same link.
+/// Opens a new invitation.
 pub(in crate::app::dashboard::home) fn invite(
     session: &Arc<Session>,
     project: &Project,
 ) -> Result<(), PageError> {
-    let saved = if let Some(open) = session.invitation_of(project) {
-        open.saved()
-    } else {
-        SavedInvitation::new(project)?
-    };
-    open(session, project, saved, true)
+    open(session, project, SavedInvitation::new(project)?, true)
 }
 
 /// Opens the invitation that was open when ffp2p last ended, if any. Returns a sentence for the user.
@@ -53,7 +48,8 @@ fn open(
         ));
     }
 
-    let mut network = session.host().with_secret(project.read_secret()?.as_deref())?;
+    let code = (!session.host().has_secret).then(|| saved.guest_code.clone());
+    let mut network = session.host().network(code.as_deref())?;
     // A training may need the addresses that the user named.
     network = match network.listen {
         Listen::Everywhere(_) => Config { listen: Listen::Everywhere(DEFAULT_PORT), ..network },
@@ -61,15 +57,12 @@ fn open(
     };
     let at = or_loopback(lan_address(guests::serve(session)?));
 
-    if let Some(open) = session.invitation_of(project) {
-        // Its port is needed again. Guests go on with it until it is replaced.
-        open.end();
-    } else if is_asked_for {
+    if is_asked_for {
         session.end_invitation();
         project.forget_idle_contributors();
     }
     saved.save(session.projects());
-    let opened = OpenInvitation::open(project, network, at, saved);
+    let opened = OpenInvitation::open(project, network, code, at, saved);
     session.replace_invitation(Some(opened.inspect_err(|_| session.end_invitation())?));
     Ok(())
 }
@@ -96,7 +89,8 @@ pub(in crate::app::dashboard::home) fn train(
 ) -> Result<(), PageError> {
     project.admit_staged()?;
     let company = company(session, project);
-    session.trainer().train(project, beginning(&company)?, !company.is_empty())
+    let invitation = session.invitation_of(project).filter(|_| !company.is_empty());
+    session.trainer().train(project, beginning(&company)?, invitation.map(|open| open.audience()))
 }
 
 /// How a tuning begins. It is federated if any photo stayed on its machine.

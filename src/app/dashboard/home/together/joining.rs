@@ -1,11 +1,12 @@
 //! The runs and invitations on this network, as the page lists and joins them.
 
+use ffp2p_net::Room;
 use ffp2p_proto::Hash;
 use serde_json::{Value, json};
 
 use super::helper::{Helper, JoinTarget};
 use crate::{
-    app::dashboard::home::{PageError, session::Session},
+    app::dashboard::home::{PageError, error::refused, session::Session},
     data::counted,
     env::Env,
     node::{
@@ -17,6 +18,7 @@ use crate::{
             network::{on_any_port, runtime},
             search::discover_runs,
         },
+        room::has_members_nearby,
     },
     project::Project,
     store::kept::choice::check_id_prefix,
@@ -50,7 +52,7 @@ pub(in crate::app::dashboard::home) fn runs(
     session: &Session,
     secret: Option<&str>,
 ) -> Result<Value, PageError> {
-    let network = on_any_port(&session.host().with_secret(secret)?);
+    let network = on_any_port(&session.host().network(secret)?);
     let Discovery { runs, locked, invitations, .. } =
         on_network(async || discover_runs(Env::process(), &network).await)?;
 
@@ -66,13 +68,34 @@ pub(in crate::app::dashboard::home) fn runs(
     let apart = runs.iter().filter(|run| {
         invitations.iter().all(|invitation| Some(&invitation.name) != run.name().as_ref())
     });
-    let locked = locked.iter().map(|at| {
+    // The same form serves all, and a classroom has dozens.
+    let locked = locked.first().map(|at| {
         json!({
-            "about": format!("a locked run at {at}"), "join": "ffp2p join --secret", "kind": "locked", "name": null,
-            "run": null, "words": format!("The machine at {at} needs a secret"), "finished": false,
+            "about": format!("another room at {at}"), "join": "ffp2p room join", "kind": "locked", "name": null,
+            "run": null, "words": format!("The machine at {at} is in a room or has an invitation. Type its code to join"), "finished": false,
         })
     });
     Ok(invited.chain(apart.map(of_run)).chain(locked).collect())
+}
+
+/// Moves this machine to the room of a code that another machine answers to. An invitation's code is only checked.
+pub(in crate::app::dashboard::home) fn enter(
+    session: &Session,
+    code: &str,
+) -> Result<Value, PageError> {
+    let network = session.host().network(Some(code))?;
+    let room = network.room.clone();
+    if !on_network(async || has_members_nearby(Env::process(), &network, room.clone()).await)? {
+        return refused("no other machine answers to that code; check it, and try again");
+    }
+
+    // While the environment has a secret, a remembered code has no effect.
+    let is_remembered = !room.is_for_guests() && !session.host().has_secret;
+    if is_remembered && Room::default().code().ok() != Some(room.code()?) {
+        session.change(|| session.trainer().end_sharing_with_room());
+        Room::remember(code)?;
+    }
+    Ok(json!({ "remembered": is_remembered }))
 }
 
 /// A project with the invitation's classes. The same one serves later invitations of this name and host.
@@ -112,7 +135,7 @@ pub(in crate::app::dashboard::home) fn join(
     secret: Option<String>,
 ) -> Result<Option<String>, PageError> {
     check_id_prefix(&id)?;
-    let network = on_any_port(&session.host().with_secret(secret.as_deref())?);
+    let network = on_any_port(&session.host().network(secret.as_deref())?);
     let mut target = JoinTarget::Run { id: id.clone() };
     let mut name = None;
     if Hash::from_hex(&id).is_some_and(is_invitation) {

@@ -21,7 +21,7 @@ use crate::{
         dashboard::home::{
             PageError,
             access::is_same,
-            training::{Announced, Phase, Training, run_name},
+            training::{Announced, Audience, Phase, Training, run_name},
         },
     },
     data::BackboneId,
@@ -67,6 +67,8 @@ struct HeldRound {
 pub(in crate::app::dashboard::home) struct OpenInvitation {
     saved: Mutex<SavedInvitation>,
     name: String,
+    /// What lets a machine in; `None` if the environment's secret does.
+    code: Option<String>,
     /// The address of the guests' server.
     at: SocketAddr,
     wrong_codes: AtomicUsize,
@@ -99,6 +101,7 @@ impl OpenInvitation {
     pub(super) fn open(
         project: &Project,
         network: Config,
+        code: Option<String>,
         at: SocketAddr,
         saved: SavedInvitation,
     ) -> Result<Self, PageError> {
@@ -114,6 +117,7 @@ impl OpenInvitation {
         Ok(Self {
             saved: Mutex::new(saved),
             name,
+            code,
             at,
             wrong_codes: AtomicUsize::new(0),
             weights,
@@ -155,9 +159,18 @@ impl OpenInvitation {
         self.saved.lock().clone()
     }
 
-    /// What a machine types to contribute.
+    /// What a machine types to contribute. It asks for the code.
     pub(in crate::app::dashboard::home) fn line(&self) -> String {
-        contributing_line(&self.name)
+        contributing_line(&self.name) + " --secret"
+    }
+
+    pub(in crate::app::dashboard::home) fn code(&self) -> Option<&str> {
+        self.code.as_deref()
+    }
+
+    /// Who can reach a training with the invitation's machines.
+    pub(super) fn audience(&self) -> Audience {
+        self.code.clone().map_or(Audience::Room, Audience::Secret)
     }
 
     /// The fragment of the link: the key with which guests encrypt.
@@ -278,6 +291,8 @@ impl OpenInvitation {
 
     /// Tells the machines of the project's shared training, and lets that begin once they are ready.
     pub(super) fn announce(&self, project: &Project, training: Option<&mut Training>) {
+        // They cannot reach what the owner shares with others.
+        let training = training.filter(|training| *training.audience() == self.audience());
         let mut state = self.state.lock();
         let earlier = state.round.take();
         // The machines finish a run whose host has the model or has crashed, and leave one that was stopped.

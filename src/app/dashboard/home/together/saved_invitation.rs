@@ -9,6 +9,7 @@ use std::{
 };
 
 use ffp2p_files::atomic_file::replace_private;
+use ffp2p_net::Room;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -36,6 +37,8 @@ pub(super) struct SavedInvitation {
     #[serde(rename = "code")]
     pub(super) short: String,
     pub(super) key: HostKey,
+    /// What lets a machine in.
+    pub(super) guest_code: String,
     /// Whether guests see the score and may try the model.
     pub(super) shows_model: bool,
     began: SystemTime,
@@ -53,6 +56,7 @@ impl SavedInvitation {
             token: random_text(PASSWORD_LENGTH).map_err(failed)?,
             short: random_text(SHORT_LENGTH).map_err(failed)?,
             key: HostKey::new().map_err(failed)?,
+            guest_code: Room::new_guest_code()?,
             shows_model: true,
             began: SystemTime::now(),
         })
@@ -61,8 +65,9 @@ impl SavedInvitation {
     pub(super) fn load(projects: &Projects) -> Option<Self> {
         let mut fields: Map<String, Value> =
             serde_json::from_slice(&fs::read(saved_path(projects)).ok()?).ok()?;
-        // Invitations before version 0.9 lack it.
+        // Invitations before version 0.9 lack these.
         fields.entry("key").or_insert(json!(HostKey::new().ok()?));
+        fields.entry("guest_code").or_insert(json!(Room::new_guest_code().ok()?));
 
         let saved: Self = serde_json::from_value(fields.into()).ok()?;
         let is_whole = saved.token.len() == PASSWORD_LENGTH && saved.short.len() == SHORT_LENGTH;
@@ -77,6 +82,12 @@ impl SavedInvitation {
             forget_saved(projects);
         }
     }
+}
+
+/// The code of the invitation that this user's page has open, or had when it ended.
+pub(crate) fn saved_code() -> Option<String> {
+    let folder = Projects::usual_path().filter(|folder| folder.is_dir())?;
+    SavedInvitation::load(&Projects::at(folder).ok()?).map(|saved| saved.guest_code)
 }
 
 pub(in crate::app::dashboard::home) fn forget_saved(projects: &Projects) {

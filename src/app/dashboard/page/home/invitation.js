@@ -7,13 +7,11 @@ import { plain } from './wording.js';
 /**
  * @typedef {object} Shown The parts of the program's answer that concern invitations.
  * @property {string} name
- * @property {{ link: string, key: string, short: string, qr: string[], line: string, problem: string | null, shows_model: boolean } | null} [invitation]
+ * @property {{ link: string, key: string, short: string, qr: string[], line: string, code: string | null, problem: string | null, shows_model: boolean } | null} [invitation]
  * @property {{ host: string, words: string } | null} [joined]
  * @property {{ photos: Record<string, number>, waiting: number }[]} [contributors]
  * @property {{ shared: boolean }} sharing
  * @property {object | null} table
- * @property {string | null} secret
- * @property {boolean} inherits_secret
  */
 
 /**
@@ -21,8 +19,8 @@ import { plain } from './wording.js';
  * @param {(action: string, fields?: object) => Promise<unknown>} change
  */
 export function drawInvitation(shown, change) {
-  const { invitation, joined, sharing, table, secret, inherits_secret: inherits } = shown;
-  const exposure = [invitation && 'Open to contributors', joined && `Contributing to ${joined.host}`, sharing.shared && 'Shared on this network'].filter(Boolean);
+  const { invitation, joined, sharing, table } = shown;
+  const exposure = [invitation && 'Open to contributors', joined && `Contributing to ${joined.host}`, sharing.shared && 'Shared'].filter(Boolean);
   say('exposure', exposure.join(' · ') || 'Private');
   element('exposure').classList.toggle('exposed', exposure.length > 0);
   element('together').hidden = Boolean(table || joined);
@@ -32,19 +30,18 @@ export function drawInvitation(shown, change) {
   Object.assign(element('uninvite'), { hidden: !invitation, onclick: press('uninvite') });
   element('invitation').hidden = !invitation;
   say('invite-words', invitation
-    ? 'Photos from phones come to this machine, encrypted against listeners. Machines keep theirs, train along, and get the model and its data. Unless it is locked, any machine on this network can join.'
+    ? 'Photos from phones come to this machine, encrypted against listeners. Machines with the code keep theirs, train along, and get the model and its data.'
     : 'Let others on this network add photos, from a phone or their own machine.');
   element('invite-problem').hidden = !invitation?.problem;
   say('invite-problem', invitation?.problem ? plain(invitation.problem).text : '');
   if (!invitation) return;
   say('invite-link', `${invitation.link}#${invitation.key}`);
   say('invite-line', invitation.line);
-  say('invite-secret', secret ?? '');
+  element('invite-secret-line').hidden = invitation.code === null;
+  say('invite-secret', invitation.code ?? '');
   drawCode('invite-qr', invitation.qr);
   const showing = input('invite-model');
   Object.assign(showing, { checked: invitation.shows_model, onchange: () => change('show-model', { on: showing.checked }) });
-  const lock = input('invite-lock');
-  Object.assign(lock, { checked: secret !== null || inherits, disabled: inherits, onchange: () => change('lock', { locked: lock.checked }) });
 }
 
 /**

@@ -51,6 +51,7 @@ export function drawProjector(project) {
   say('poster-title', `Add your photos to ${name}`);
   say('poster-link', invitation.short);
   say('poster-line', invitation.line);
+  say('poster-secret', invitation.code ? `with the code ${invitation.code}` : '');
   say('poster-count', contributors.length > 0 ? `${people}, ${count(photos, 'photo')}` : 'Scan the code with a phone on this network');
   const tags = classes.slice(0, MAX_CLASSES).flatMap((it, at) => [tag(it.name, classColour(at)), ' ']);
   fill('poster-classes', classes.length > MAX_CLASSES ? [...tags, `and ${classes.length - MAX_CLASSES} more`] : tags);

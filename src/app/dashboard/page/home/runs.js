@@ -13,13 +13,15 @@ import { plain } from './wording.js';
  * @property {string} [host] Of an invitation.
  * @property {string} words
  * @property {boolean} finished
- * @property {string} [secret] That with which it was found.
+ * @property {string} [secret] The code of the invitation with which it was found.
  */
 
 /** Milliseconds from the end of one look to the next. */
 const INTERVAL = 5000;
 
-/** The secret that was typed last. It is kept only until the page is reloaded. */
+const REMEMBERS = 'This machine remembers a room’s code in place of its present one. It does not keep an invitation’s.';
+
+/** The code of an invitation. It is kept only until the page is reloaded. */
 let secret = '';
 /** Counts the looks, so that only the latest is shown. */
 let looks = 0;
@@ -62,7 +64,7 @@ async function join(listed, photos) {
  */
 function row(found, at) {
   const { kind, run, words, finished } = found;
-  const name = found.name ?? (kind === 'locked' ? 'A locked run' : `Run ${run?.slice(0, 8)}`);
+  const name = found.name ?? (kind === 'locked' ? 'Another room' : `Run ${run?.slice(0, 8)}`);
   /** @type {(text: string, photos: boolean, className: string) => HTMLElement} */
   const choice = (text, photos, className) =>
     Object.assign(button(text, `${text}: ${name}`, () => element('runs').ariaBusy || join(found, photos)), { className });
@@ -79,15 +81,24 @@ function row(found, at) {
 /** @param {string} text */
 const remark = (text) => keyed('', make('li', {}, hint(text)));
 
+/**
+ * A machine that has met its room lists no other rooms, so a button opens the form too.
+ * @param {boolean} isShown
+ */
+function showForm(isShown) {
+  element('unlock').hidden = !isShown;
+  element('other-room').hidden = isShown;
+}
+
 /** @returns {Promise<Run[]>} */
 async function found() {
   const typed = secret;
   /** @type {Run[][]} */
   const [open, all] = await Promise.all([ask('', 'runs'), typed ? ask('', 'runs', { secret: typed }) : []]);
   const unlocked = all.filter(({ run }) => run !== null && !open.some((it) => it.run === run)).map((it) => ({ ...it, secret: typed }));
-  if (typed === secret) say('unlock-words', typed && unlocked.length === 0 ? 'No run has this secret. Check it, and try again.' : '');
-  element('unlock').hidden = !open.some((it) => it.kind === 'locked');
-  return [...unlocked, ...open.filter((it) => it.kind !== 'locked' || unlocked.length === 0)];
+  const listed = [...unlocked, ...open.filter((it) => it.kind !== 'locked' || unlocked.length === 0)];
+  if (listed.some((it) => it.kind === 'locked')) showForm(true);
+  return listed;
 }
 
 /** Looks now, and again for as long as the list is in sight. */
@@ -100,6 +111,24 @@ export async function drawRuns() {
   if (own !== looks) return;
   if (rows) refill(element('runs'), rows.length > 0 ? rows : [remark('Nobody is training or inviting here now.')]);
   timer = setTimeout(drawRuns, INTERVAL);
+}
+
+/** @param {string} code A room's, which the program remembers, or an invitation's. */
+async function enter(code) {
+  say('unlock-words', 'Looking…');
+  try {
+    /** @type {{ remembered: boolean }} */
+    const { remembered } = await ask('', 'enter', { code });
+    secret = remembered ? '' : code;
+  } catch (error) {
+    return say('unlock-words', plain(/** @type {Error} */ (error).message).text);
+  }
+  input('run-secret').value = '';
+  say('unlock-words', REMEMBERS);
+  showForm(false);
+  element('runs').replaceChildren();
+  element('runs').focus();
+  await drawRuns();
 }
 
 /** @param {{ any: boolean, project: string | null, words: string, ended: boolean } | null} helping */
@@ -122,11 +151,14 @@ export function startRuns(changed) {
   };
   element('leave').onclick = () => ask('', 'leave').finally(() => changed(null));
   element('help-any').onchange = () => ask('', 'help-any', { on: input('help-any').checked }).finally(() => changed(null));
+  say('unlock-words', REMEMBERS);
+  element('type-code').onclick = () => {
+    showForm(true);
+    input('run-secret').focus();
+  };
   element('unlock').onsubmit = (event) => {
     event.preventDefault();
-    secret = input('run-secret').value.trim();
-    say('unlock-words', 'Looking…');
-    return drawRuns();
+    return enter(input('run-secret').value.trim());
   };
   document.addEventListener('visibilitychange', drawRuns);
 }

@@ -5,15 +5,16 @@ import { plain } from './wording.js';
 
 /**
  * @typedef {object} Shown The parts of the program's answer that concern sharing.
- * @property {{ shared: boolean, listening: boolean, ended: string | null }} sharing
+ * @property {{ shared: boolean, invited: boolean, listening: boolean, ended: string | null }} sharing
  * @property {{ phase: string } | null} process
  * @property {{ features: boolean, tuned: boolean } | null} model
  * @property {boolean} tunes Whether the latest training is a tuning.
  * @property {boolean} federated Whether its photos stay on their machines.
  * @property {object | null} table
  * @property {boolean} shareable Whether there is a run on the present examples.
- * @property {string | null} secret
- * @property {boolean} inherits_secret Whether FFP2P_SECRET locks it.
+ * @property {string | null} secret The project's own, which takes the place of the room's code.
+ * @property {boolean} inherits_secret Whether FFP2P_SECRET does so.
+ * @property {string | null} code What lets a machine in while it is shared, unless that is FFP2P_SECRET.
  * @property {string | null} problem Why its settings cannot be read.
  * @property {string} join
  * @property {object | null} [invitation]
@@ -31,8 +32,16 @@ function dataInWords({ table, model, shareable, process, tunes, federated }) {
 }
 
 /** @param {Shown} shown */
-function stateInWords({ sharing: { shared, listening, ended }, invitation }) {
-  if (shared) return listening ? 'Shared on this network.' : 'Shared on this network, as soon as the examples are read.';
+function audience({ sharing, secret, inherits_secret: inherits }) {
+  if (sharing.invited) return 'the machines of the invitation';
+  if (secret !== null) return 'the machines that have its secret';
+  return inherits ? 'the machines that have the secret in FFP2P_SECRET' : 'the machines of your room';
+}
+
+/** @param {Shown} shown */
+function stateInWords(shown) {
+  const { sharing: { shared, listening, ended }, invitation } = shown;
+  if (shared) return `Shared with ${audience(shown)}${listening ? '' : ', as soon as the examples are read'}.`;
   const state = invitation ? 'Machines that follow the invitation take part in the next training.' : 'Private: no other machine can see this project.';
   return `${state}${ended ? ` The sharing has ended: ${ended}.` : ''}`;
 }
@@ -50,8 +59,8 @@ function drawFetches({ fetched, sharing }) {
  * @param {(action: string, fields?: object) => Promise<unknown>} change
  */
 export function drawSharing(shown, isReady, change) {
-  const { sharing: { shared }, shareable, secret, inherits_secret: inherits, problem } = shown;
-  const who = secret || inherits ? 'anybody on this network who has the secret' : 'anybody on this network';
+  const { sharing: { shared, invited }, shareable, secret, code, problem } = shown;
+  const who = audience(shown);
   const what = `the model, the names of the project and its classes, and ${dataInWords(shown)}`;
   say('share-state', stateInWords(shown));
   say('share-words', problem !== null ? plain(problem).text : (shared
@@ -65,14 +74,12 @@ export function drawSharing(shown, isReady, change) {
     onclick: () => change('share', { train: !shareable }),
   });
   Object.assign(element('unshare'), { hidden: !shared, onclick: () => change('unshare') });
-  const lock = /** @type {HTMLInputElement} */ (element('lock'));
-  Object.assign(lock, { checked: secret !== null || inherits, disabled: inherits || problem !== null, onchange: () => change('lock', { locked: lock.checked }) });
-  // There is one lock, and an open invitation shows it.
-  element('locking').hidden = Boolean(shown.invitation);
-  say('lock-words', inherits ? 'Locked with the secret in FFP2P_SECRET' : 'Lock with a secret');
+  element('own-secret').hidden = secret === null;
+  element('use-room').onclick = () => change('lock', { locked: false });
   element('joining').hidden = !shared;
-  element('secret-line').hidden = secret === null;
+  element('secret-line').hidden = code === null;
   say('join', shown.join);
-  say('secret', secret ?? '');
+  say('secret-words', invited || secret !== null ? 'It asks for the code' : 'A machine that is new to your room is asked once for the code');
+  say('secret', code ?? '');
   drawFetches(shown);
 }
