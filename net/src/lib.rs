@@ -62,7 +62,10 @@ pub use io::counters::{Link, Traffic};
 pub use paths::interfaces::{is_nearby, lan_address};
 #[doc(hidden)]
 pub use paths::wireless::is_wireless;
-pub use room::{Exit, Room, RoomError, SECRET_VARIABLE, files::is_room_file};
+pub use room::{
+    Exit, Room, RoomError, SECRET_VARIABLE,
+    files::{ROOM_POINTER, is_room_file},
+};
 pub use survey::{Found, Survey, survey};
 pub use wire::about::{About, AboutData, Activity, Contribution, Described, Progress, Resources};
 #[cfg(any(test, fuzzing))]

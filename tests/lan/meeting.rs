@@ -50,28 +50,30 @@ fn others_wait_for_a_machine_that_still_reads_its_data() {
     assert!(matches!(fetched["by"].as_str(), Some("pc-1" | "pc-2")), "{fetched}");
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 #[ignore = "long: run by .ci/run"]
-fn a_demonstration_gives_way_unless_it_was_asked_for() {
-    let Some(machines) = Machines::in_a_lan(4) else { return };
-    let mut starter = machines.join(1, &["--nice"]);
-    starter.wait_for("demonstration", says("starting the default one"));
-    let digits = starter.wait("ready")["run"].clone();
+fn a_demonstration_starts_on_enter_and_gives_way_unless_it_was_asked_for() {
+    let machines = Machines::on_this_host();
+    let place = machines.place.path();
+    fs::write(place.join("secret"), crate::support::SECRET).unwrap();
+    let words =
+        "join --nice --threads=1 --no-mdns --listen=127.0.0.1:0 --rendezvous=meet --secret=secret";
+    let mut starter = crate::support::screen::Screen::start(place, "starter", words);
+    starter.wait_for("waiting until somebody trains");
     let mut follower = machines.join(2, &["--nice"]);
-    assert_eq!(follower.wait("ready")["run"], digits);
+    follower.wait_for("its wait", says("waiting until somebody trains"));
+    starter.type_line("");
+    follower.wait("ready");
+
     let (mut first, pipe) = start_reading(&machines, 0);
-    for node in [&mut starter, &mut follower] {
-        node.wait_for(
-            "giving way",
-            says("started run pets: the demonstration on digits gives way"),
-        );
-    }
+    starter.wait_for("somebody has started run pets");
+    follower
+        .wait_for("giving way", says("started run pets: the demonstration on digits gives way"));
     send_table(&pipe);
-    let pets = first.wait("ready")["run"].clone();
-    for node in [&mut starter, &mut follower] {
-        assert_eq!(node.wait("ready")["run"], pets);
-    }
-    let kept = said(machines.command(1, &["runs", "--kept"])).out;
+    assert_eq!(follower.wait("ready")["run"], first.wait("ready")["run"]);
+    starter.wait_for("Joining");
+    let kept = said(machines.command(2, &["runs", "--kept"])).out;
     assert!(!kept.contains("digits"), "{kept}");
     let mut asked = machines.join(3, &["--new", "--nice"]);
     asked.wait_for("a note on the other run", says("trains another run"));
@@ -144,20 +146,4 @@ fn a_federated_table_may_lack_classes_and_cannot_add_any() {
     (0..3).for_each(|number| _ = machines.local(number, &["resume"]));
     let model = first.wait("done")["model"].clone();
     assert_eq!(by_name.wait("done")["model"], model);
-}
-
-#[test]
-#[ignore = "long: run by .ci/run"]
-fn no_demonstration_begins_while_a_peer_has_yet_to_describe_its_run() {
-    let Some(machines) = Machines::in_a_lan(2) else { return };
-    // Its spec does not fit through the switch.
-    (0..2).for_each(|number| machines.lan.as_ref().unwrap().set_mtu(number, 1500, 576));
-    machines.local(0, &["pause"]);
-    let mut first = machines.join(0, &["--data=digits:200+50", "--layers=784,16"]);
-    first.wait("ready");
-    let is_waiting = says("waiting until somebody trains");
-    let choice = machines
-        .join(1, &[])
-        .wait_for("choice", |event| is_waiting(event) || event["event"] == "ready");
-    assert!(is_waiting(&choice), "{choice}");
 }

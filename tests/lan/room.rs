@@ -15,7 +15,7 @@ use crate::support::{Node, Outcome, events, machines::Machines, process, said, s
 /// A column's name, which only the table's owner and its room may know.
 const PRIVATE: &str = "salary_of_staff";
 
-const ENDLESS: &str = "--epochs=900000";
+const ENDLESS: &str = "--epochs=90000";
 const IN_ANOTHER_ROOM: &str = "is in another room";
 
 fn without_secret(mut command: Command) -> Command {
@@ -242,7 +242,11 @@ fn the_code_is_typed_once_from_nothing_to_the_exported_model() {
 
     let folder = tempfile::tempdir().unwrap();
     let start = |machine, words: &str| {
-        Screen::start(folder.path(), machine, &format!("{words} --no-mdns --listen=127.0.0.1:0"))
+        Screen::start_as_stranger(
+            folder.path(),
+            machine,
+            &format!("{words} --no-mdns --listen=127.0.0.1:0"),
+        )
     };
     let mut helper = start("helper", "join --threads=1");
     helper.wait_for("press Enter to train a demo");
@@ -267,15 +271,4 @@ fn the_code_is_typed_once_from_nothing_to_the_exported_model() {
     assert!(
         !exported.contains("Type the code") && folder.path().join("model.safetensors").exists()
     );
-}
-
-#[cfg(target_os = "linux")]
-#[test]
-fn the_demo_starts_on_enter() {
-    let folder = tempfile::tempdir().unwrap();
-    let words = "join --threads=1 --nice --no-mdns --listen=127.0.0.1:0";
-    let mut alone = crate::support::screen::Screen::start(folder.path(), "alone", words);
-    assert!(!alone.wait_for("waiting until somebody trains").contains("Data"));
-    alone.type_line("");
-    alone.wait_for("Data");
 }

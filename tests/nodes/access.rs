@@ -14,6 +14,7 @@ const LONG: &[&str] = &["--data=digits:200+50", "--layers=784,16", "--epochs=900
 /// A command of a user who knows `secret`, with the nodes of this host in `folder`.
 fn with(secret: &str, folder: &Path, words: &[&str]) -> Command {
     let mut command = ffp2p(words);
+    command.env_remove("XDG_RUNTIME_DIR");
     command.env("XDG_STATE_HOME", folder.with_file_name(format!("home of {secret}")));
     command.env("FFP2P_SECRET", secret).arg("--no-mdns");
     command.arg(format!("--rendezvous={}", folder.display()));
@@ -66,7 +67,7 @@ fn a_secret_is_asked_for_at_a_terminal() {
     first.wait("training");
 
     let mut status =
-        crate::support::screen::Screen::start(temp.path(), "other", "status --no-mdns");
+        crate::support::screen::Screen::start_as_stranger(temp.path(), "other", "status --no-mdns");
     status.wait_for("Type the code");
     status.type_line(SECRET);
     let shown = status.end(0);

@@ -45,6 +45,7 @@ impl Machines {
         };
         command.arg(program).args(words).stdin(Stdio::null()).env("FFP2P_SECRET", SECRET);
         let home = self.folder(&format!("home-{number}"));
+        command.env("XDG_RUNTIME_DIR", &home);
         command.env("XDG_STATE_HOME", &home).env("XDG_CACHE_HOME", home.join("cache"));
         let meet = match &self.lan {
             Some(_) => home.join("meet"),

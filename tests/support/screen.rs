@@ -20,15 +20,27 @@ pub(crate) struct Screen {
 }
 
 impl Screen {
-    /// Each machine has a state and a cache of its own. All machines of one folder find each other.
+    /// Each machine has a state and a cache of its own. All machines of one folder are one user's, and so in one room.
     pub(crate) fn start(folder: &Path, machine: &str, args: &str) -> Self {
+        Self::start_with(folder, machine, args, folder)
+    }
+
+    /// A machine of another user, who has a runtime folder of their own.
+    pub(crate) fn start_as_stranger(folder: &Path, machine: &str, args: &str) -> Self {
+        let runtime = folder.join(machine);
+        std::fs::create_dir_all(&runtime).unwrap();
+        let args = format!("{args} --rendezvous={}", folder.join("ffp2p").display());
+        Self::start_with(folder, machine, &args, &runtime)
+    }
+
+    fn start_with(folder: &Path, machine: &str, args: &str, runtime: &Path) -> Self {
         let line = format!("stty rows {ROWS} cols {COLUMNS}; exec \"$FFP2P\" {args}");
         let mut script = Command::new("script");
         script.args(["-qec", &line, "/dev/null"]).current_dir(folder).env_clear();
         script
             .env("PATH", std::env::var_os("PATH").unwrap())
             .env("FFP2P", env!("CARGO_BIN_EXE_ffp2p"));
-        script.env("HOME", folder.join(machine)).env("XDG_RUNTIME_DIR", folder);
+        script.env("HOME", folder.join(machine)).env("XDG_RUNTIME_DIR", runtime);
         script.env("TERM", "xterm").env("HF_HUB_OFFLINE", "1");
         let mut child = process::spawn(script.stdin(Stdio::piped()).stdout(Stdio::piped()));
         let mut stdout = child.stdout.take().unwrap();

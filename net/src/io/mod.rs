@@ -14,7 +14,6 @@ use libp2p::{Multiaddr, PeerId, Swarm};
 use tokio::task::JoinSet;
 
 use crate::event::Event;
-use crate::room::handover::RoomWork;
 use crate::wire::frames::direct::{Frame, Note};
 use crate::wire::frames::{Answer, Envelope, Request};
 use crate::wire::node_id::Slot;
@@ -38,6 +37,14 @@ pub(crate) enum WorkResult {
     /// A frame that was expensive to build.
     Tell(PeerId, Frame),
     Room(RoomWork),
+}
+
+/// Background work on the room that has ended.
+pub(crate) enum RoomWork {
+    /// This new code was checked.
+    Adopted(String),
+    Followed,
+    Saved,
 }
 
 pub(crate) struct Io {

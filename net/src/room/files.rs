@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
 use ffp2p_files::atomic_file::{create_private, folder_of, replace_private};
-use ffp2p_files::create_private_folder;
+use ffp2p_files::host::home_state;
+use ffp2p_files::{check_own_folder, claim_private_folder, create_private_folder};
 use ffp2p_proto::Hash;
 
 use super::RoomError;
@@ -19,6 +20,9 @@ use crate::wire::greeting::is_node_name;
 
 const REMEMBERED: &str = "room";
 const MACHINES: &str = "room-machines";
+
+/// In the user's runtime folder, this file names the folder of the room that the user's nodes on this host are in.
+pub const ROOM_POINTER: &str = "room-folder";
 
 /// The hexadecimal digits in the name of a further record.
 const ID_DIGITS: usize = 16;
@@ -44,6 +48,41 @@ pub fn is_room_file(name: &str) -> bool {
 fn is_record(name: &str) -> bool {
     let is_id = |id: &str| id.len() == ID_DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit());
     name == REMEMBERED || name.strip_prefix("room-").is_some_and(is_id)
+}
+
+/// The folder with the user's room. A process whose own state folder has none, because its environment names another
+/// one, takes the room of the user's other nodes on this host.
+pub(super) fn usual_folder() -> Option<PathBuf> {
+    let own = home_state().ok();
+    if own.as_deref().is_some_and(has_room) {
+        return own;
+    }
+    pointer().and_then(|pointer| pointed_to(&pointer)).or(own)
+}
+
+/// Tells the user's other processes where the room is, unless they know one.
+pub(super) fn point_to(folder: &Path) {
+    let Some((pointer, text)) = pointer().zip(folder.to_str()) else { return };
+    if has_room(folder) && pointed_to(&pointer).is_none() {
+        // Without the pointer, such processes ask for the code.
+        let _ = claim_private_folder(folder_of(&pointer))
+            .and_then(|()| replace_private(&pointer, text.as_bytes()));
+    }
+}
+
+fn has_room(folder: &Path) -> bool {
+    folder.join(REMEMBERED).exists()
+}
+
+fn pointer() -> Option<PathBuf> {
+    let runtime = PathBuf::from(std::env::var_os("XDG_RUNTIME_DIR")?);
+    let is_own = runtime.is_absolute() && check_own_folder(&runtime).is_ok();
+    is_own.then(|| runtime.join("ffp2p").join(ROOM_POINTER))
+}
+
+fn pointed_to(pointer: &Path) -> Option<PathBuf> {
+    check_own_folder(folder_of(pointer)).ok()?;
+    Some(PathBuf::from(read_text(pointer).ok()?)).filter(|folder| has_room(folder))
 }
 
 /// The file of one room's record.

@@ -8,7 +8,7 @@ use libp2p::PeerId;
 
 use super::Room;
 use crate::connection::peers::Peers;
-use crate::io::{Io, WorkResult};
+use crate::io::{Io, RoomWork, WorkResult};
 use crate::wire::frames::direct::Frame;
 use crate::wire::messages::{decode_renewal, encode_renewal};
 
@@ -121,11 +121,4 @@ impl Handover {
             RoomWork::Saved => {}
         }
     }
-}
-
-/// Background work on the room that has ended.
-pub(crate) enum RoomWork {
-    Adopted(String),
-    Followed,
-    Saved,
 }

@@ -21,7 +21,7 @@ use ffp2p_proto::Hash;
 use parking_lot::Mutex;
 
 use self::code::{Code, MAX_CODE, MIN_CODE, random};
-use self::files::{MAX_MACHINES, Machines, RoomFile};
+use self::files::{MAX_MACHINES, Machines, RoomFile, point_to, usual_folder};
 use self::record::{MAX_REMOVED, Record, Renewal};
 use crate::access::machine::MachineId;
 
@@ -85,7 +85,8 @@ struct Inner {
     folder: Option<PathBuf>,
     /// The code that was given in place of the remembered one.
     given: Option<Code>,
-    reads_environment: bool,
+    /// Whether this is the user's own room, which the environment may override.
+    is_users: bool,
     /// Held while files are read or written, which the event loop must not wait for.
     on_disk: Mutex<()>,
     state: Mutex<Option<State>>,
@@ -132,7 +133,7 @@ pub(crate) struct Standing {
 
 impl Default for Room {
     fn default() -> Self {
-        Self::at(home_state().ok(), None, true)
+        Self::at(usual_folder(), None, true)
     }
 }
 
@@ -143,9 +144,9 @@ impl fmt::Debug for Room {
 }
 
 impl Room {
-    fn at(folder: Option<PathBuf>, given: Option<Code>, reads_environment: bool) -> Self {
+    fn at(folder: Option<PathBuf>, given: Option<Code>, is_users: bool) -> Self {
         let (on_disk, state) = Default::default();
-        Self(Arc::new(Inner { folder, given, reads_environment, on_disk, state }))
+        Self(Arc::new(Inner { folder, given, is_users, on_disk, state }))
     }
 
     /// The room of this code or secret. The machine does not remember it.
@@ -153,7 +154,7 @@ impl Room {
     /// # Errors
     /// If it is too short or too long.
     pub fn with_code(code: &str) -> Result<Self, RoomError> {
-        Ok(Self::at(home_state().ok(), Some(Code::new(code)?), false))
+        Ok(Self::at(usual_folder(), Some(Code::new(code)?), false))
     }
 
     /// As [`Room::with_code`], but nothing of the room is ever read from the disk or written to it.
@@ -215,9 +216,7 @@ impl Room {
 
     fn given(&self) -> Result<Option<Code>, RoomError> {
         match std::env::var(SECRET_VARIABLE) {
-            Ok(secret) if self.0.reads_environment && !secret.is_empty() => {
-                Code::new(&secret).map(Some)
-            }
+            Ok(secret) if self.0.is_users && !secret.is_empty() => Code::new(&secret).map(Some),
             _ => Ok(self.0.given.clone()),
         }
     }
@@ -234,6 +233,9 @@ impl Room {
             Some(code) => load_given(self.0.folder.as_deref(), code)?,
             None => load_remembered(self.0.folder.as_deref())?,
         };
+        if let Some(folder) = self.0.folder.as_deref().filter(|_| self.0.is_users && !is_given) {
+            point_to(folder);
+        }
         let machines = file.as_ref().map(RoomFile::machines).unwrap_or_default();
         let is_stored = file.as_ref().is_some_and(|file| matches!(file.text(), Ok(Some(_))));
         let text = is_stored.then(|| record.to_text());

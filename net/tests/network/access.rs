@@ -117,11 +117,15 @@ async fn a_locked_run_is_found_as_locked() {
     assert_eq!((found.runs.len(), found.locked.len()), (1, 0));
 }
 
-/// A node that has Noise, and neither a secret nor a machine.
-fn stranger() -> Swarm<dummy::Behaviour> {
+/// A node that has Noise, and no machine.
+fn stranger(prologue: &[u8]) -> Swarm<dummy::Behaviour> {
     SwarmBuilder::with_new_identity()
         .with_tokio()
-        .with_tcp(Default::default(), noise::Config::new, yamux::Config::default)
+        .with_tcp(
+            Default::default(),
+            |key: &_| noise::Config::new(key).map(|noise| noise.with_prologue(prologue.to_vec())),
+            yamux::Config::default,
+        )
         .unwrap()
         .with_behaviour(|_| dummy::Behaviour)
         .unwrap()
@@ -139,7 +143,7 @@ async fn a_thousand_failed_handshakes_change_nothing() {
     let with = || Config { room: room("correct horse"), ..unlisted() };
     let mut node = Node::start(with()).await;
     let there = node.address().await;
-    let mut stranger = stranger();
+    let mut stranger = stranger(&[]);
     for _ in 0..1_000 {
         stranger.dial(multiaddr(&there)).unwrap();
         let refused = async {
@@ -152,20 +156,22 @@ async fn a_thousand_failed_handshakes_change_nothing() {
     let at = "127.0.0.1".to_owned();
     let why = Rejection::HungUp;
     node.wait_for(Event::KeptOut { at, why }).await;
+    assert_eq!(node.handle.report().await.unwrap().refused.len(), 1);
     let mut friend = Node::start(Config { peers: vec![there], ..with() }).await;
     friend.connected(node.id()).await;
     node.connected(friend.id()).await;
-    // There was no further event.
+    // There was no further event, and that address has now shown the code.
     let told = node.so_far().iter().filter(|event| matches!(event, Event::KeptOut { .. })).count();
-    assert_eq!((told, node.handle.report().await.unwrap().refused.len()), (0, 1));
+    assert_eq!((told, node.handle.report().await.unwrap().refused.len()), (0, 0));
 }
 
 /// Older versions start protocol negotiation right after Noise.
 #[tokio::test]
 async fn a_node_with_another_handshake_is_told_apart() {
-    let mut node = Node::start(unlisted()).await;
+    let mut node = Node::start(Config { room: room("correct horse"), ..unlisted() }).await;
     let there = node.address().await;
-    let mut old = stranger();
+    let key = "d6ff589a1adae7ad4757121ec768fd0c4e80b57e60e6a97553f3172498f983ef";
+    let mut old = stranger(&ffp2p_proto::Hash::from_hex(key).unwrap().0);
     old.dial(multiaddr(&there)).unwrap();
     let old = tokio::spawn(async move { while old.next().await.is_some() {} });
     let at = "127.0.0.1".to_owned();

@@ -4,6 +4,7 @@ use std::io::{self, BufRead as _, Read as _};
 
 use console::Term;
 use ffp2p_net::{Config, Room, SECRET_VARIABLE};
+use ffp2p_proto::Hash;
 
 use super::shared::{access::offer_nearby_room, error::CommandError};
 use crate::{
@@ -17,10 +18,10 @@ use crate::{
     },
     data::counted,
     env::Env,
-    events::reports::Report,
+    events::{report_parts::QueuedJob, reports::Report},
     node::{
         joining::{error::other_room, network::Online},
-        lifecycle::lookout::Lookout,
+        lifecycle::{jobs::jobs_in_order, lookout::Lookout},
         room::{
             has_members_nearby,
             members::{Member, Survey, survey},
@@ -121,17 +122,21 @@ fn read_code(is_typed: bool) -> Result<String, CommandError> {
 fn list(args: &RoomArgs) -> Result<(), CommandError> {
     let env = Env::process();
     let network = args.network.visitor()?;
-    let found = Online::start(env, &network)?.block_on(async {
+    let (found, jobs) = Online::start(env, &network)?.block_on(async {
         offer_nearby_room(&network).await?;
         let lookout = Lookout::open(env, &network).await?;
         let found = survey(&lookout, &network).await;
+        let jobs = jobs_in_order(env, &lookout).await;
         lookout.close().await;
-        Ok::<_, CommandError>(found)
+        Ok::<_, CommandError>((found, jobs))
     })?;
 
     if args.json {
         for member in &found.members {
             line(&machine_report(member).to_json());
+        }
+        for job in jobs {
+            line(&Report::Queued(job).to_json());
         }
         return Ok(());
     }
@@ -142,6 +147,7 @@ fn list(args: &RoomArgs) -> Result<(), CommandError> {
         line("");
     }
     print_survey(&found);
+    print_jobs(&jobs);
     Ok(())
 }
 
@@ -201,6 +207,25 @@ fn print_survey(Survey { members, outsiders, .. }: &Survey) {
             other_room(outsiders)
         ));
     }
+}
+
+fn print_jobs(jobs: &[QueuedJob]) {
+    line("");
+    if jobs.is_empty() {
+        return line("no job is running or waiting");
+    }
+
+    let mut table = Table::new(["job", "id", "started on", "state", "done"], "done");
+    for job in jobs {
+        table.push([
+            job.name.clone().unwrap_or_else(|| job.kind.to_owned()),
+            job.id.as_deref().and_then(Hash::from_hex).map(|id| id.short()).unwrap_or_default(),
+            job.machine.clone().unwrap_or_default(),
+            job.reason.clone().unwrap_or_else(|| job.state.to_owned()),
+            format!("{} %", job.percent),
+        ]);
+    }
+    print_table(&table);
 }
 
 fn print_removal(args: &RoomArgs, Removal { removed, reached, missed }: &Removal) {

@@ -119,7 +119,6 @@ impl Member {
 pub(crate) struct Survey {
     /// This machine first, and then by name.
     pub(crate) members: Vec<Member>,
-    pub(crate) jobs: Discovery,
     /// The addresses of nodes that lack the code.
     pub(crate) outsiders: Vec<String>,
 }
@@ -173,7 +172,7 @@ pub(crate) async fn survey(lookout: &Lookout, network: &Config) -> Survey {
         (!is_this_machine, *state == State::Absent, name.len(), name.clone(), *id)
     });
     let outsiders = report.map(ffp2p_net::Report::locked).unwrap_or_default();
-    Survey { members, jobs, outsiders }
+    Survey { members, outsiders }
 }
 
 /// One machine, from all its connected processes.
