@@ -43,7 +43,7 @@ function item({ name, id, classes, photos, table, trained, process, shared, invi
   const question = `Delete ${name} with its examples and its model?`;
   const ring = make('span', { className: table ? 'badge icon grid-icon' : 'badge ring' });
   if (!table) ring.style.setProperty('--ring', `conic-gradient(${stripes(Array.from({ length: classes }, (_, at) => ({ colour: classColour(at), size: 1 })), classes)})`);
-  const more = `${model?.changed ? ', changed since' : ''}${shared ? ', shared on this network' : ''}${invited ? ', open to contributors' : ''}`;
+  const more = `${model?.changed ? ', changed since' : ''}${shared ? ', shared' : ''}${invited ? ', open to contributors' : ''}`;
   const actions = [button('Rename', `Rename ${name}`, rename), button('Delete', `Delete ${name}`, () => confirm(question) && act('remove'))];
   return keyed(id, make('li', {}, ring, make('div', { className: 'what' }, make('a', { href: link(name), className: 'name' }, name), hint(`${data}, ${state}${more}`)),
     make('div', { className: 'choices' }, Boolean(model) && downloads({ project: name, id }, name, model), ...actions.map((it) => Object.assign(it, { className: 'quiet' })))));

@@ -195,8 +195,8 @@ async function drawEstimate(project) {
   const tuning = answer.tuning_from ? ` With ${answer.tuning_from} photos you can also tune: a slower training that adapts the pretrained network to them.` : '';
   $('estimate').textContent = problem ? plain(problem).text : `Takes about ${duration(seconds)}.${first}${tuning}`;
   $('others-words').textContent = seconds >= WORTH_SHARING
-    ? 'Type this line on other machines of this network. While it trains, they can take over a part.'
-    : 'Another machine of this network that types this line gets a copy of the model and the data.';
+    ? 'Type this line on other machines. While it trains, they can take over a part.'
+    : 'Another machine that types this line gets a copy of the model and the data.';
 }
 
 export function drawTraining(project) {
