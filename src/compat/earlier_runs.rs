@@ -383,7 +383,7 @@ fn defaults_of(run: &Origin) -> Option<DefaultsVersion> {
 }
 
 /// Whether it has the record of training samples that versions 0.6 to 0.8 put into a spec.
-fn lists_samples(spec: &Spec) -> bool {
+pub(super) fn lists_samples(spec: &Spec) -> bool {
     spec.split_record().is_some_and(SplitRecord::has_samples)
 }
 

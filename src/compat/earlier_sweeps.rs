@@ -1,0 +1,30 @@
+//! Resumes the sweeps of version 0.8, whose specs list their training samples and so have other ids than today's.
+
+use std::collections::BTreeMap;
+
+use ffp2p_proto::Hash;
+
+use super::earlier_runs::lists_samples;
+use crate::{env::Env, node::sweep::Saved, spec::Spec};
+
+/// The specs of such sweeps that this machine has asked for, by the id that the same settings give today.
+pub(crate) struct EarlierSweeps(BTreeMap<Hash, Spec>);
+
+impl EarlierSweeps {
+    pub(crate) fn find(env: &Env) -> Self {
+        let mut specs = BTreeMap::new();
+        for plan in Saved::all(env, true).iter().filter_map(Saved::plan) {
+            for run in plan.runs().iter().filter(|run| lists_samples(&run.spec)) {
+                specs.insert(run.spec.clone().without_samples().run_id(), run.spec.clone());
+            }
+        }
+        Self(specs)
+    }
+
+    /// Replaces a fresh spec by that of the same run in such a sweep, if there is one.
+    pub(crate) fn restore(&self, fresh: &mut Spec) {
+        if let Some(earlier) = self.0.get(&fresh.run_id()) {
+            fresh.clone_from(earlier);
+        }
+    }
+}
