@@ -18,6 +18,7 @@ use super::{
 use crate::{
     backbone::blob_of,
     cache::models::{keep_in_memory, keep_model, kept_model},
+    compat::earlier_sweeps::EarlierSweeps,
     env::{Cancelled, Env},
     events::{
         Comparison, Event, EventSink, Note,
@@ -334,13 +335,15 @@ impl Sweep {
     ) -> Result<PreparedJob, JoinError> {
         let mut first = None;
         let mut sink = LaterRuns { sink, is_first: true };
+        let earlier = EarlierSweeps::find(env);
         for (job, settings) in self.jobs()? {
             let mode = match network {
                 Some(network) if first.is_none() => Mode::Node(network),
                 Some(network) => Mode::Project(network),
                 None => Mode::Alone,
             };
-            let added = job.prepare(env, mode, &mut sink).and_then(|ready| {
+            let added = job.prepare(env, mode, &mut sink).and_then(|mut ready| {
+                earlier.restore(&mut ready.run.spec);
                 job.check_spec(&ready.run.spec, network.is_some())?;
                 prepared.add(env, &ready.run, &settings, sink.sink)?;
                 Ok(ready)
