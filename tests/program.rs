@@ -57,7 +57,7 @@ mod lan {
 
 mod library {
     mod cancelling;
-    mod examples;
+    pub(crate) mod examples;
     mod federated;
     pub(crate) mod jobs;
     mod predictor;
@@ -77,6 +77,7 @@ mod nodes {
     mod same_bytes;
     mod shared_features;
     mod shared_predict;
+    mod strangers;
     pub(crate) mod tasks;
     pub(crate) mod texts;
 }

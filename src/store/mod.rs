@@ -24,7 +24,6 @@ pub use error::{Durability, StoreError};
 pub(crate) use files::check_store;
 pub(crate) use files::{is_earlier_format, read_blob};
 pub(crate) use origin::{Origin, Untrained, other_version};
-pub(crate) use state_dir::had_allow_list;
 pub use state_dir::{KeptRun, StateDir, StoreUser};
 pub(crate) use writer::Writer;
 #[cfg(feature = "net")]

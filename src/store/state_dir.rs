@@ -393,11 +393,7 @@ impl KeptRun {
     }
 }
 
-/// Whether the run in this folder admitted only listed machines. No room is known to be that small.
-pub(crate) fn had_allow_list(run: &Path) -> bool {
-    is_marked(&run.join(NEEDS_ALLOW_LIST))
-}
-
+/// Marks a run that admitted only listed machines. No room is known to be that small.
 pub(super) const NEEDS_ALLOW_LIST: &str = "needs-allow-list";
 
 /// A marker that cannot be examined counts as present.

@@ -72,7 +72,6 @@ fn a_demonstration_starts_on_enter_and_gives_way_unless_it_was_asked_for() {
         .wait_for("giving way", says("started run pets: the demonstration on digits gives way"));
     send_table(&pipe);
     assert_eq!(follower.wait("ready")["run"], first.wait("ready")["run"]);
-    starter.wait_for("Joining");
     let kept = said(machines.command(2, &["runs", "--kept"])).out;
     assert!(!kept.contains("digits"), "{kept}");
     let mut asked = machines.join(3, &["--new", "--nice"]);

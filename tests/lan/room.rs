@@ -75,7 +75,7 @@ fn home_has(machines: &Machines, number: usize, text: &str) -> bool {
 }
 
 /// Machine 0 runs `job`, 1 is its member, and 2 a stranger who types the usual commands.
-fn assert_private(job: &[&str], under_way: &str) {
+fn assert_private(job: &[&str]) {
     let Some(machines) = Machines::in_a_lan(3) else { return };
     let_in(&machines, 0, 1);
     let code = code_of(&machines, 0);
@@ -94,8 +94,8 @@ fn assert_private(job: &[&str], under_way: &str) {
     let mut owner = command(&machines, 0, &[job, &own].concat());
     owner.current_dir(machines.folder("data"));
     let mut owner = Node::start(owner);
-    owner.wait(under_way);
-    member.wait(under_way);
+    owner.wait("stage");
+    member.wait_for("its work", |event| event["event"] == "ready" || says("joining sweep")(event));
     stranger.wait_for("another room", |event| {
         assert_ne!(event["event"], "ready", "a plain join starts nothing");
         says("in another room")(event)
@@ -129,19 +129,19 @@ fn assert_private(job: &[&str], under_way: &str) {
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn a_stranger_gets_nothing_of_a_join() {
-    assert_private(&["join"], "ready");
+    assert_private(&["join"]);
 }
 
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn a_stranger_gets_nothing_of_an_up() {
-    assert_private(&["up", "-n2", "--dashboard=none"], "ready");
+    assert_private(&["up", "-n2", "--dashboard=none"]);
 }
 
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn a_stranger_gets_nothing_of_a_sweep() {
-    assert_private(&["sweep", "--vary=seed=1..3"], "comparison");
+    assert_private(&["sweep", "--vary=seed=1..3"]);
 }
 
 fn listing(machines: &Machines, number: usize) -> Vec<Value> {
@@ -223,7 +223,8 @@ fn a_machine_is_removed_also_from_the_room_of_a_given_secret() {
 
     let Outcome { code, out, err } = said(machines.command(1, &["room", "remove", "pc2"]));
     assert!(code == 0 && out.contains("reached 1 of 1"), "{out}{err}");
-    drop(removed);
+    assert_eq!(removed.end(), 130);
+    assert!(!machines.local(2, &["data"]).contains("csv"));
     let mut again = start(2, &["--wait"]);
     again.wait_for("the closed room", says(IN_ANOTHER_ROOM));
 

@@ -37,7 +37,7 @@ fn example(name: &str, most_lines: usize) -> Command {
 }
 
 /// An example that joins, with the environment of a `machine` in `folder`.
-fn joining(name: &str, folder: &Path, machine: &str) -> Command {
+pub(crate) fn joining(name: &str, folder: &Path, machine: &str) -> Command {
     let mut example = example(name, MAX_JOINING_LINES);
     let like = on(folder, machine, &[]);
     example.envs(like.get_envs().filter_map(|(name, value)| Some((name, value?))));

@@ -103,9 +103,32 @@ fn a_locked_run_stays_locked_after_a_power_cut() {
     let slow =
         ["--data=digits:60000+50", "--layers=784,900", "--batch-size=2", "--chapter-steps=30000"];
     let run = Node::start(join(SECRET, &slow)).wait("ready")["run"].clone();
-    for flags in [&[], &slow[..]] {
-        let Outcome { code, err, .. } = said(join("", flags));
-        assert!(code == 2 && err.contains("was locked with --secret"), "{err}");
-    }
+    let Outcome { code, err, .. } = said(join("", &slow));
+    assert!(code == 2 && err.contains("was locked with --secret"), "{err}");
+    Node::start(join("", &[])).wait_for("its wait", |event| {
+        assert_ne!(event["event"], "ready");
+        crate::support::says("waiting until somebody trains")(event)
+    });
     assert_eq!(Node::start(join(SECRET, &[])).wait("ready")["run"], run);
+}
+
+#[test]
+fn a_stored_run_with_an_allow_list_is_finished_only_alone() {
+    let home = tempfile::tempdir().unwrap();
+    let job = ["--json", "--data=digits:200+50", "--layers=784,16", "--epochs=3"];
+    let network = ["--no-mdns", "--listen=127.0.0.1:0", "--exit-when-done"];
+    let store = home.path().join("store");
+    let command = |words: &[&str]| {
+        let mut command = crate::support::at_home(home.path(), &[words, &job].concat());
+        command.env("XDG_RUNTIME_DIR", home.path()).arg("--store").arg(&store);
+        command
+    };
+    let join = || command(&[&["join"][..], &network].concat());
+    let run = Node::start_paused(join()).wait("ready")["run"].clone();
+    let marker = store.join("runs").join(run.as_str().unwrap()).join("needs-allow-list");
+    std::fs::write(&marker, "").unwrap();
+
+    let Outcome { code, err, .. } = said(join());
+    assert!(code == 2 && err.contains("ffp2p train") && err.contains("needs-allow-list"), "{err}");
+    assert_eq!(said(command(&["train"])).code, 0);
 }

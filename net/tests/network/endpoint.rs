@@ -2,7 +2,7 @@
 
 use ffp2p_net::{Config, Endpoint, Event, RunRequests};
 
-use crate::support::{Blobs, Node, content, name, run, score, unlisted};
+use crate::support::{Blobs, Node, run, score, unlisted};
 
 fn in_run(spec: &'static [u8]) -> Config {
     Config { run: Some(run(spec)), ..unlisted() }

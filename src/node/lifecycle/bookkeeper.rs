@@ -142,6 +142,8 @@ impl Bookkeeper {
     }
 
     fn erase(&self, occasion: Occasion) {
+        let occasion =
+            if self.network.room.exit().is_some() { Occasion::LeftRoom } else { occasion };
         self.leftovers.lock().erase(&self.env, &self.catalogue.read(), occasion, now_ms());
     }
 

@@ -36,6 +36,8 @@ pub(super) enum Occasion {
     Routine,
     /// The process begins or ends, so nobody would be there to delete the data later.
     StartOrExit,
+    /// The machine is no longer in the room whose jobs it has helped with.
+    LeftRoom,
 }
 
 #[derive(Debug)]
@@ -95,10 +97,12 @@ impl Leftovers {
         let mut due = Vec::new();
         let mut kept = Vec::new();
         for entry in index.runs().filter(|entry| !entry.data.is_empty()) {
-            let need = if entry.is_disposable {
-                self.need_of(env, index, entry, now_ms)
-            } else {
+            let need = if !entry.is_disposable {
                 Need::Training
+            } else if occasion == Occasion::LeftRoom {
+                Need::Stopped
+            } else {
+                self.need_of(env, index, entry, now_ms)
             };
             let list = if self.is_due(entry.network_id, need, occasion, now_ms) {
                 &mut due
@@ -111,7 +115,7 @@ impl Leftovers {
         let mut needed = BTreeSet::new();
         let mut due_prefetched = Vec::new();
         for set in &index.prefetched {
-            let need = if env.requests().is_stopped(set.job) {
+            let need = if env.requests().is_stopped(set.job) || occasion == Occasion::LeftRoom {
                 Need::Stopped
             } else if self.present == Some(set.job) {
                 needed.insert(set.data.clone());
