@@ -50,6 +50,40 @@ pub fn replace_with(path: &Path, fill: impl FnOnce(&mut File) -> io::Result<()>)
     write(path, ANY, fill)
 }
 
+/// As [`replace_with`]. The new file admits those whom the `old` one did, and at no moment anybody else.
+pub(crate) fn replace_like(
+    path: &Path,
+    old: &fs::Metadata,
+    fill: impl FnOnce(&mut File) -> io::Result<()>,
+) -> io::Result<()> {
+    write(path, PRIVATE, |file| {
+        copy_access(old, file);
+        fill(file)
+    })
+}
+
+/// Gives `file` the owner, the group and the mode of `old`, as far as this user and the file system allow.
+#[cfg(unix)]
+fn copy_access(old: &fs::Metadata, file: &File) {
+    use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
+    const OF_GROUP: u32 = 0o070;
+    const OF_OTHERS: u32 = 0o007;
+
+    let mut mode = old.mode() & 0o777;
+    // Only root can give a file away.
+    let owned = fchown(file, Some(old.uid()), Some(old.gid()));
+    if owned.or_else(|_| fchown(file, None, Some(old.gid()))).is_err() {
+        // The file has another group now, whose members were among the others.
+        mode = mode & !OF_GROUP | (mode & OF_OTHERS) << 3;
+    }
+    // Some file systems have no modes.
+    drop(file.set_permissions(fs::Permissions::from_mode(mode)));
+}
+
+/// Here a new file takes its permissions from its folder.
+#[cfg(not(unix))]
+fn copy_access(_: &fs::Metadata, _: &File) {}
+
 /// Replaces the content of `path` with a file that only this user can read.
 ///
 /// # Errors

@@ -1,20 +1,81 @@
 //! Output files that the user names.
 //!
-//! Rule: writes are atomic and follow links. Checking a path changes nothing.
+//! Rule: writes are atomic, follow links and keep a file's permissions. Checking a path changes nothing.
 
 use std::{
-    fs, io,
+    collections::BTreeSet,
+    fs::{self, File},
+    io::{self, Read as _, Seek as _, Write as _},
     path::{Path, PathBuf},
 };
 
-use crate::atomic_file::{self, folder_of};
+use crate::{
+    atomic_file::{self, folder_of},
+    sync,
+};
 
 /// Earlier versions of one file that are kept, at most.
 const MAX_BACKUPS: usize = 10_000;
 
-/// Whether two paths lead to one file.
+/// Entries of a folder that are searched for links to a file, at most.
+const MAX_SEARCHED: usize = 4_000_000;
+
+/// Bytes of two files that are compared at once.
+const PIECE: usize = 1 << 16;
+
+/// Whether two paths lead to one file, by any spelling or link.
 pub fn is_same(one: &Path, other: &Path) -> bool {
-    real_path(one).is_some_and(|one| real_path(other) == Some(one))
+    identity(one).is_some_and(|one| identity(other) == Some(one))
+        || real_path(one).is_some_and(|one| real_path(other) == Some(one))
+}
+
+/// The device and the number of an existing file, which all its names share.
+#[cfg(unix)]
+fn identity(path: &Path) -> Option<(u64, u64)> {
+    use std::os::unix::fs::MetadataExt as _;
+    fs::metadata(path).ok().map(|file| (file.dev(), file.ino()))
+}
+
+/// The standard library has no such number here. A write leaves the other hard links of a file as they are.
+#[cfg(not(unix))]
+fn identity(_: &Path) -> Option<(u64, u64)> {
+    None
+}
+
+/// Whether an existing file lies below `folder`, or a link there leads to it.
+pub fn is_within(file: &Path, folder: &Path) -> bool {
+    let (Ok(file), Ok(folder)) = (fs::canonicalize(file), fs::canonicalize(folder)) else {
+        return false;
+    };
+    let id = identity(&file);
+    let mut followed = BTreeSet::from([folder.clone()]);
+    let mut open = vec![folder];
+    let mut searched = 0;
+    while let Some(folder) = open.pop() {
+        if file.starts_with(&folder) {
+            return true;
+        }
+
+        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+            searched += 1;
+            if searched > MAX_SEARCHED {
+                // It cannot be ruled out.
+                return true;
+            }
+            let (path, Ok(kind)) = (entry.path(), entry.file_type()) else { continue };
+            if kind.is_dir() {
+                open.push(path);
+            } else if id.is_some() && identity(&path) == id {
+                return true;
+            } else if kind.is_symlink()
+                && let Ok(target) = fs::canonicalize(path)
+                && followed.insert(target.clone())
+            {
+                open.push(target);
+            }
+        }
+    }
+    false
 }
 
 /// The canonical path of a file that need not exist yet.
@@ -28,15 +89,111 @@ fn real_path(path: &Path) -> Option<PathBuf> {
 /// # Errors
 /// The system's error; the old content is still there then.
 pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    atomic_file::replace(&behind_links(path)?, bytes)
+    replace_with(path, |file| file.write_all(bytes))
 }
 
 /// As [`replace`], with the content that `fill` writes.
-pub fn replace_with(
+pub fn replace_with(path: &Path, fill: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
+    replace_keeping(path, fill, || false).map(drop)
+}
+
+/// As [`replace_with`]. If that changes the file, and its old content `is_worth_keeping`, that stays under a
+/// [backup name](backup_name), which is returned. No content is kept twice.
+pub fn replace_keeping(
     path: &Path,
-    fill: impl FnOnce(&mut fs::File) -> io::Result<()>,
-) -> io::Result<()> {
-    atomic_file::replace_with(&behind_links(path)?, fill)
+    fill: impl FnOnce(&mut File) -> io::Result<()>,
+    is_worth_keeping: impl FnOnce() -> bool,
+) -> io::Result<Option<PathBuf>> {
+    let path = behind_links(path)?;
+    let mut backup = None;
+    let write = |file: &mut File| {
+        fill(file)?;
+        // The file may have come or changed while `fill` was at work.
+        let has_content = fs::metadata(&path).is_ok_and(|old| old.len() > 0);
+        if has_content && !is_copy(file, &path) && is_worth_keeping() {
+            // A full disk may show only here, and a failed write is to leave no backup.
+            sync::file(file)?;
+            backup = set_aside(&path, file)?;
+        }
+        Ok(())
+    };
+
+    match fs::metadata(&path) {
+        Ok(old) if old.is_file() => atomic_file::replace_like(&path, &old, write)?,
+        Ok(_) => return Err(no_file()),
+        Err(_) => atomic_file::replace_with(&path, write)?,
+    }
+    Ok(backup)
+}
+
+/// Gives the file at `path` a backup name, before the `new` one takes its place.
+fn set_aside(path: &Path, new: &File) -> io::Result<Option<PathBuf>> {
+    if let Ok(old) = File::open(path)
+        && backup_names(path).take_while(|name| name.exists()).any(|name| is_copy(&old, &name))
+    {
+        return Ok(None);
+    }
+
+    let backup = backup_name(path)?;
+    // A second name takes no room, and the file never goes missing. Not all file systems have links.
+    match fs::hard_link(path, &backup) {
+        Ok(()) => {}
+        // Several nodes may write one file at once.
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return set_aside(path, new),
+        Err(_) => atomic_file::rename(path, &backup)?,
+    }
+    // Another of those nodes has replaced the file meanwhile.
+    if is_copy(new, &backup) {
+        return fs::remove_file(backup).map(|()| None);
+    }
+    Ok(Some(backup))
+}
+
+/// Whether the file at `path` has the bytes of `file`.
+fn is_copy(mut file: &File, path: &Path) -> bool {
+    let mut compare = || {
+        // Opening a pipe would block.
+        let found = fs::metadata(path)?;
+        if !found.is_file() || found.len() != file.metadata()?.len() {
+            return io::Result::Ok(false);
+        }
+
+        let mut other = File::open(path)?;
+        let (mut ours, mut theirs) = (vec![0; PIECE], vec![0; PIECE]);
+        file.rewind()?;
+        loop {
+            let count = file.read(&mut ours)?;
+            other.read_exact(&mut theirs[..count])?;
+            if count == 0 || ours[..count] != theirs[..count] {
+                return Ok(count == 0);
+            }
+        }
+    };
+    compare().unwrap_or(false)
+}
+
+/// Creates a file that is written bit by bit, such as a log. It may be a pipe or a device. Earlier content stays under
+/// a [backup name](backup_name).
+///
+/// # Errors
+/// The system's error.
+pub fn begin(path: &Path) -> io::Result<File> {
+    if !fs::metadata(path).is_ok_and(|old| old.is_file() && old.len() > 0) {
+        return File::create(path);
+    }
+
+    // Opening the path again could empty the backup, to which a link such as /dev/stdout still leads.
+    let mut opened = Err(no_file());
+    let open = |file: &mut File| {
+        opened = file.try_clone();
+        Ok(())
+    };
+    replace_keeping(path, open, || true)?;
+    opened
+}
+
+fn no_file() -> io::Error {
+    io::Error::other("it exists and is no file")
 }
 
 /// Tests whether [`replace`] could put a file of `size` bytes at `path` now; nothing is changed.
@@ -46,7 +203,7 @@ pub fn replace_with(
 pub fn check(path: &Path, size: u64) -> io::Result<()> {
     let path = behind_links(path)?;
     match fs::metadata(&path) {
-        Ok(found) if !found.is_file() => return Err(io::Error::other("it exists and is no file")),
+        Ok(found) if !found.is_file() => return Err(no_file()),
         Ok(found) if found.permissions().readonly() => {
             return Err(io::Error::other("it exists and is write-protected"));
         }
@@ -61,14 +218,18 @@ pub fn check(path: &Path, size: u64) -> io::Result<()> {
 /// # Errors
 /// If all are taken.
 pub fn backup_name(path: &Path) -> io::Result<PathBuf> {
-    for number in 1..=MAX_BACKUPS {
-        let mut name = path.as_os_str().to_owned();
-        name.push(if number == 1 { ".old".to_owned() } else { format!(".old{number}") });
-        if fs::symlink_metadata(&name).is_err() {
-            return Ok(name.into());
-        }
-    }
-    Err(io::Error::other("there are too many old copies of it; delete some"))
+    let free = backup_names(path).find(|name| fs::symlink_metadata(name).is_err());
+    free.ok_or_else(|| io::Error::other("there are too many old copies of it; delete some"))
+}
+
+fn backup_names(path: &Path) -> impl Iterator<Item = PathBuf> {
+    (1..=MAX_BACKUPS).map(|number| {
+        path.with_added_extension(if number == 1 {
+            "old".to_owned()
+        } else {
+            format!("old{number}")
+        })
+    })
 }
 
 /// The file that a link leads to, or the path itself.
@@ -106,6 +267,77 @@ mod tests {
         assert!(is_same(&at("new"), &at("./new")) && !is_same(&at("new"), &at("old")));
         fs::write(at("old"), b"old").unwrap();
         assert!(is_same(&at("old"), &at(".").join("old")) && !is_same(&at("new"), &at("old")));
+    }
+
+    #[test]
+    fn old_content_is_kept_once_and_only_by_a_write_that_succeeds() {
+        let folder = tempfile::tempdir().unwrap();
+        let at = |name: &str| folder.path().join(name);
+        let write = |text: &str| {
+            replace_keeping(&at("a.csv"), |file| file.write_all(text.as_bytes()), || true).unwrap()
+        };
+        let backups = ["", "one", "one", "two", "one", "two", "six", "ten"].map(write);
+        let [first, second, third] = ["a.csv.old", "a.csv.old2", "a.csv.old3"].map(at).map(Some);
+        assert_eq!(backups, [None, None, None, first, second, None, None, third]);
+
+        assert!(replace_keeping(&at("a.csv"), |_| Err(no_file()), || true).is_err());
+        let names = ["a.csv", "a.csv.old", "a.csv.old2", "a.csv.old3"];
+        let contents = names.map(|name| fs::read_to_string(at(name)).unwrap());
+        assert_eq!(contents, ["ten", "one", "two", "six"]);
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), names.len());
+    }
+
+    #[test]
+    fn two_writers_of_one_content_keep_only_what_was_there_before() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("model");
+        fs::write(&path, "old").unwrap();
+        let fill = |file: &mut File| file.write_all(b"new");
+        let overtaken = || replace_keeping(&path, fill, || true).unwrap().is_some();
+        assert_eq!(replace_keeping(&path, fill, overtaken).unwrap(), None);
+        assert_eq!(fs::read(folder.path().join("model.old")).unwrap(), b"old");
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2);
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn a_file_keeps_its_mode() {
+        use std::os::unix::fs::PermissionsExt as _;
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("file");
+        let mode = || fs::metadata(&path).unwrap().permissions().mode() & 0o777;
+        for wanted in [0o600, 0o640, 0o666, 0o755] {
+            fs::write(&path, b"old").unwrap();
+            fs::set_permissions(&path, fs::Permissions::from_mode(wanted)).unwrap();
+            replace(&path, b"new").unwrap();
+            assert_eq!(mode(), wanted);
+            begin(&path).unwrap();
+            assert_eq!((mode(), fs::read(&path).unwrap().len()), (wanted, 0));
+        }
+        assert_eq!(fs::read(folder.path().join("file.old")).unwrap(), b"new");
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn a_folder_holds_what_its_links_lead_to() {
+        use std::os::unix::fs::symlink;
+        let folder = tempfile::tempdir().unwrap();
+        let at = |name: &str| folder.path().join(name);
+        for name in ["data/deep", "more"] {
+            fs::create_dir_all(at(name)).unwrap();
+        }
+        let files = ["data/deep/own", "soft", "hard", "more/far", "apart"];
+        for name in files {
+            fs::write(at(name), b"same").unwrap();
+        }
+        symlink(at("soft"), at("data/deep/a")).unwrap();
+        fs::hard_link(at("hard"), at("data/deep/b")).unwrap();
+        symlink(at("more"), at("data/c")).unwrap();
+        symlink(at("data"), at("data/deep/circle")).unwrap();
+
+        let found = files.map(|name| is_within(&at(name), &at("data")));
+        assert_eq!(found, [true, true, true, true, false]);
+        assert!(is_same(&at("hard"), &at("data/deep/b")) && !is_same(&at("hard"), &at("soft")));
     }
 
     #[test]
