@@ -27,7 +27,7 @@ use crate::{
     env::Env,
     events::Event,
     model::{Comparison, Model, ModelError, Stored, Which, score},
-    store::Durability,
+    store::{Durability, outputs::write_model},
     train::{random_starts::RandomStarts, sequential::made},
 };
 
@@ -285,7 +285,7 @@ impl Completion {
                 hash.map(|model| Assembled { model, saved: Ok(()), rescued: None })
             } else {
                 Model::assemble(env, spec, steps, provenance, Which::Best, get).map(|model| {
-                    let saved = out.map(|path| model.save_in(env, &path));
+                    let saved = out.map(|path| write_model(env, &model, &path));
                     let is_lost = needs_file && !matches!(saved, Some(Ok(())));
                     let rescued = if is_lost { model.rescue(env) } else { None };
                     Assembled { model: model.hash(), saved: saved.unwrap_or(Ok(())), rescued }

@@ -14,6 +14,7 @@ mod files;
 #[cfg(feature = "net")]
 pub(crate) mod kept;
 mod origin;
+pub(crate) mod outputs;
 pub(crate) mod quick_model;
 mod state_dir;
 mod writer;

@@ -1,12 +1,18 @@
 //! `ffp2p completions` and `ffp2p man`, both generated from the command-line definition.
 
-use std::{fs, io};
+use std::{
+    fs,
+    io::{self, Write as _},
+};
 
 use clap::CommandFactory as _;
 
 use super::shared::error::CommandError;
 use crate::{
-    app::cli::{Cli, CompletionsArgs, ManArgs},
+    app::{
+        cli::{Cli, CompletionsArgs, ManArgs},
+        view::note_failed_write,
+    },
     text::shown_path,
 };
 
@@ -14,8 +20,10 @@ use crate::{
 pub(super) fn completions(args: CompletionsArgs) -> Result<(), CommandError> {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut Cli::command(), "ffp2p", &mut script);
-    // A closed pipe is not an error.
-    let _ = io::Write::write_all(&mut io::stdout(), &script);
+    let mut out = io::stdout();
+    if let Err(error) = out.write_all(&script).and_then(|()| out.flush()) {
+        note_failed_write("standard output", &error);
+    }
     Ok(())
 }
 

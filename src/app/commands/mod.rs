@@ -32,6 +32,7 @@ pub use shared::error::CommandError;
 use crate::app::{
     awake::{Awake, stay_awake_while_busy},
     cli::Command,
+    view::failed_write,
 };
 
 /// Runs a command.
@@ -39,6 +40,11 @@ use crate::app::{
 /// # Errors
 /// See [`CommandError`].
 pub fn run(command: Command) -> Result<(), CommandError> {
+    dispatch(command)?;
+    failed_write().map_or(Ok(()), |text| Err(CommandError::Failed(text.to_owned())))
+}
+
+fn dispatch(command: Command) -> Result<(), CommandError> {
     // These commands install their own handlers, and first check which signals were ignored at start-up.
     if !matches!(
         command,

@@ -2,7 +2,7 @@
 
 use super::shared::{
     checks::thread_count, dry_run, error::CommandError, event_sinks::event_sinks, job::command_job,
-    run_notes::RunNotes, signals::Signals, start_checks::check_alone,
+    named_files::NamedFiles, run_notes::RunNotes, signals::Signals, start_checks::check_alone,
 };
 use crate::{
     app::{awake::Awake, cli::TrainArgs},
@@ -17,8 +17,9 @@ pub(super) fn run(mut args: TrainArgs) -> Result<(), CommandError> {
     let job = Job {
         time: args.time.limit,
         store: args.store.clone(),
-        ..command_job(args.spec.read()?).threads(threads).with_out(args.output.out.clone())
+        ..command_job(args.spec.clone().read()?).threads(threads).with_out(args.output.out.clone())
     };
+    NamedFiles::of_training([&job], &args.spec, &args.output).check()?;
     check_alone(&job, &args.output)?;
     if args.output.dry_run {
         let budget = job.budget(env, true);

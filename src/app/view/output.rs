@@ -1,11 +1,13 @@
 //! Writes to standard output.
 //!
-//! Rule: text from a file or a peer reaches a terminal only through [`escaped`]. A closed pipe is not an error.
+//! Rule: text from a file or a peer reaches a terminal only through [`escaped`]. A failed write makes the command fail when it
+//! ends, but a closed pipe is not an error.
 
 use std::{
     borrow::Cow,
     env,
     io::{self, IsTerminal as _, Write},
+    sync::OnceLock,
 };
 
 use console::Term;
@@ -14,6 +16,25 @@ use crate::text::acts;
 
 const MIN_ROWS: u16 = 4;
 const MIN_COLUMNS: u16 = 20;
+
+/// The first write that has failed without ending the command, in words.
+static FAILED_WRITE: OnceLock<String> = OnceLock::new();
+
+/// Remembers that the output of this `name` is incomplete. A reader that has seen enough, as `head`, is no failure.
+pub(crate) fn note_failed_write(name: &str, error: &io::Error) {
+    if error.kind() != io::ErrorKind::BrokenPipe {
+        FAILED_WRITE.get_or_init(|| {
+            format!(
+                "{name}: {error}; it is incomplete, so free some space or write to another place"
+            )
+        });
+    }
+}
+
+/// What went wrong, if some of the command's output is lost.
+pub(crate) fn failed_write() -> Option<&'static str> {
+    FAILED_WRITE.get().map(String::as_str)
+}
 
 /// Whether standard output is a terminal that can show the board, outside of CI.
 pub(crate) fn is_terminal() -> bool {
@@ -78,7 +99,9 @@ pub(super) fn print(text: &str) {
         return;
     }
     let mut out = io::stdout().lock();
-    let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+    if let Err(error) = out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
+        note_failed_write("standard output", &error);
+    }
 }
 
 fn needs_escape(letter: char) -> bool {

@@ -14,7 +14,10 @@ pub(super) use self::{
     transformers::{write_published, write_transformers},
     web_page::write_web_page,
 };
-pub(crate) use self::{tensor_files::npy_header, transformers::check_transformers_folder};
+pub(crate) use self::{
+    tensor_files::{PutFile, npy_header},
+    transformers::{TRANSFORMERS_FILES, check_transformers_folder},
+};
 use crate::{
     data::BackboneId,
     spec::{Spec, Task, weights},

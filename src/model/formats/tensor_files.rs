@@ -5,7 +5,9 @@
 
 use std::{
     collections::BTreeMap,
+    fs::File,
     io::{self, Seek, Write},
+    path::Path,
 };
 
 use safetensors::{Dtype, SafeTensors};
@@ -13,6 +15,10 @@ use serde_json::json;
 use zip::{CompressionMethod, DateTime, ZipWriter, write::SimpleFileOptions};
 
 use crate::ff::{Tensor, TensorView, floats_from_bytes};
+
+/// Puts a file at a path, with the content that the given function writes.
+pub(crate) type PutFile<'a> =
+    &'a dyn Fn(&Path, &dyn Fn(&mut File) -> io::Result<()>) -> io::Result<()>;
 
 /// Bytes of the header's length, which comes first and is a multiple of them.
 const LENGTH: usize = 8;

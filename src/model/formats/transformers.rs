@@ -9,10 +9,12 @@ use std::{
     path::Path,
 };
 
-use ffp2p_files::output_file;
 use serde_json::{Value, json};
 
-use super::{last_block_head::LastBlockHead, tensor_files::write_safetensors};
+use super::{
+    last_block_head::LastBlockHead,
+    tensor_files::{PutFile, write_safetensors},
+};
 use crate::{
     data::Frame,
     env::Env,
@@ -27,6 +29,9 @@ const WEIGHTS: &str = "model.safetensors";
 const CLASSIFIER: &str = "classifier.safetensors";
 const CONFIG: &str = "config.json";
 const PREPROCESSOR: &str = "preprocessor_config.json";
+
+/// All that an export writes into its folder.
+pub(crate) const TRANSFORMERS_FILES: [&str; 4] = [WEIGHTS, CLASSIFIER, CONFIG, PREPROCESSOR];
 
 /// Far more bytes than the header of an export has.
 const MAX_HEADER: u64 = 4 << 20;
@@ -80,6 +85,7 @@ pub(crate) fn write_transformers(
     spec: &Spec,
     network: &Network,
     metadata: &BTreeMap<String, String>,
+    put: PutFile<'_>,
 ) -> io::Result<Option<String>> {
     let encoder = spec.network.layers.pretrained().and_then(|pretrained| pretrained.encoder());
     let encoder =
@@ -107,16 +113,14 @@ pub(crate) fn write_transformers(
     check_transformers_folder(folder)?;
     fs::create_dir_all(folder)?;
     for (name, tensors) in [(WEIGHTS, tensors), (CLASSIFIER, classifier)] {
-        output_file::replace_with(&folder.join(name), |file| {
-            write_published(file, &tensors, metadata)
-        })?;
+        put(&folder.join(name), &|file| write_published(file, &tensors, metadata))?;
     }
 
     let frame = spec.form.frame().unwrap_or(Frame::TIMM);
     for (name, content) in
         [(CONFIG, config(spec, &encoder)), (PREPROCESSOR, preprocessor(frame, &encoder))]
     {
-        output_file::replace(&folder.join(name), format!("{content:#}\n").as_bytes())?;
+        put(&folder.join(name), &|file| file.write_all(format!("{content:#}\n").as_bytes()))?;
     }
     Ok(caveat)
 }

@@ -2,14 +2,15 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use super::{has_extension, metrics, save, worst};
+use super::{has_extension, metrics, worst};
 use crate::{
     app::{
         cli::EvalArgs,
         commands::shared::{
             backbone::require_backbone_of_file,
-            checks::{check_writable, load_model, thread_count},
+            checks::{check_writable, load_model, save_report, thread_count},
             error::CommandError,
+            named_files::{NamedFiles, Reads},
         },
         view::{
             self,
@@ -51,11 +52,7 @@ pub(crate) fn run(args: EvalArgs) -> Result<(), CommandError> {
     }
     let env = Env::process();
     let pool = Pool::new(thread_count(args.threads, 1)?);
-    let kinds = "a .csv file, or an .svg picture";
-    check_output("--confusion", args.confusion.as_deref(), &["csv", "svg"], kinds)?;
-    let kinds = "a .csv or .json file, or an .svg picture";
-    check_output("--worst", args.worst.as_deref(), &["csv", "json", "svg"], kinds)?;
-    check_output("--plot", args.plot.as_deref(), &["svg"], "an .svg picture")?;
+    check_files(&args)?;
 
     let source: Source = args.data.parse()?;
     let model = load_model(&args.model)?;
@@ -143,10 +140,10 @@ fn save_files(
         } else {
             confusion::svg(judged, &names).into_bytes()
         };
-        save(path, &bytes)?;
+        save_report(path, Ok(bytes))?;
     }
     if let Some(path) = &args.worst {
-        save(path, &worst_file(request, args.json, path, model, data, judged)?)?;
+        save_report(path, Ok(worst_file(request, args.json, path, model, data, judged)?))?;
     }
     Ok(())
 }
@@ -306,6 +303,22 @@ fn print_table(spec: &Spec, judged: &Results, unknown_classes: BTreeMap<String, 
     if let left @ 1.. = classes.len().saturating_sub(confusion::MAX_LINES) {
         line(&format!("and {left} more with a higher recall"));
     }
+}
+
+fn check_files(args: &EvalArgs) -> Result<(), CommandError> {
+    NamedFiles::default()
+        .reads("the model", [&args.model], Reads::All)
+        .reads_set(Some(&args.data))
+        .writes("--confusion", &args.confusion)
+        .writes("--worst", &args.worst)
+        .writes("--plot", &args.plot)
+        .check()?;
+
+    let kinds = "a .csv file, or an .svg picture";
+    check_output("--confusion", args.confusion.as_deref(), &["csv", "svg"], kinds)?;
+    let kinds = "a .csv or .json file, or an .svg picture";
+    check_output("--worst", args.worst.as_deref(), &["csv", "json", "svg"], kinds)?;
+    check_output("--plot", args.plot.as_deref(), &["svg"], "an .svg picture")
 }
 
 /// `kinds` describes the extensions to the user.

@@ -2,15 +2,15 @@
 
 use std::path::Path;
 
-use ffp2p_files::output_file;
 use ffp2p_proto::NodeId;
 
 use crate::{
     app::{
         cli::InspectArgs,
         commands::shared::{
-            checks::{check_new_file, check_writable, load_model},
+            checks::{check_file_of_type, load_model, save_report},
             error::CommandError,
+            named_files::{NamedFiles, Reads},
         },
         view::{layout, line, remark},
     },
@@ -30,11 +30,16 @@ const MAX_CLASSES: usize = 20;
 const MAX_MACHINES: usize = 8;
 
 pub(crate) fn run(args: InspectArgs) -> Result<(), CommandError> {
+    NamedFiles::default()
+        .reads("the model", [&args.model], Reads::All)
+        .reads("the file of --trained-by", &args.trained_by, Reads::All)
+        .writes("--weights", &args.weights)
+        .check()?;
     let model = load_model(&args.model)?;
     let trained = args.trained_by.as_deref().map(|path| trainers(path, &model.spec));
     let trained = trained.transpose().map_err(|error| CommandError::Usage(error.to_string()))?;
     if let Some(picture) = &args.weights {
-        draw_weights(&model, &args.model, picture)?;
+        draw_weights(&model, picture)?;
     }
     if args.json {
         line(&report(&model, trained.as_deref()).to_json());
@@ -47,20 +52,16 @@ pub(crate) fn run(args: InspectArgs) -> Result<(), CommandError> {
     Ok(())
 }
 
-fn draw_weights(model: &Model, file: &Path, picture: &Path) -> Result<(), CommandError> {
-    check_new_file("--weights", picture, "png", [file])?;
+fn draw_weights(model: &Model, picture: &Path) -> Result<(), CommandError> {
+    check_file_of_type("--weights", picture, "png")?;
     let Some(tiles) = WeightTiles::new(model) else {
         return Err(CommandError::Usage(format!(
             "--weights {}: its first layer has learnt no weights on pixels; export the model as .npz to see its numbers",
             shown_path(picture)
         )));
     };
-    check_writable("--weights", picture)?;
 
-    tiles
-        .to_png()
-        .and_then(|png| output_file::replace(picture, &png))
-        .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(picture))))?;
+    save_report(picture, tiles.to_png())?;
     let shown = counted(tiles.count(), "unit");
     remark(&format!(
         "{}: the weights of {shown} of the first layer; grey is zero",

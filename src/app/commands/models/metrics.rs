@@ -1,10 +1,10 @@
 //! `ffp2p eval` for a model of labels or of a number.
 
-use super::{has_extension, save};
+use super::has_extension;
 use crate::{
     app::{
         cli::EvalArgs,
-        commands::shared::error::CommandError,
+        commands::shared::{checks::save_report, error::CommandError},
         view::{
             self,
             layout::{StatusLine, Table},
@@ -93,10 +93,8 @@ pub(super) fn report(
         view::remark(&warning);
     }
     if let Some(path) = &args.plot {
-        save(
-            path,
-            plot::svg(&form.names()[0], &measured.points(MAX_POINTS), &measured.metrics).as_bytes(),
-        )?;
+        let picture = plot::svg(&form.names()[0], &measured.points(MAX_POINTS), &measured.metrics);
+        save_report(path, Ok(picture.into()))?;
     }
     let Some(path) = &args.worst else { return Ok(()) };
     let largest = mistakes::largest_errors(measured, &form, data, &PhotoPaths::of(source));
@@ -104,7 +102,7 @@ pub(super) fn report(
         true => mistakes::csv(&largest, data),
         false => mistakes::json(&largest),
     };
-    save(path, &bytes)
+    save_report(path, Ok(bytes))
 }
 
 fn print_metrics(Metrics { samples, metrics, baseline, .. }: &Metrics) {

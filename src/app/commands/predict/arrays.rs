@@ -8,20 +8,19 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ffp2p_files::{atomic_file::folder_of, output_file};
+use ffp2p_files::atomic_file::folder_of;
 use ndarray::ArrayView1;
 
 use crate::{
     app::{
         cli::PredictArgs,
-        commands::shared::{
-            checks::{check_new_file, check_writable},
-            error::CommandError,
-        },
+        commands::shared::{checks::check_file_of_type, error::CommandError},
         view,
     },
+    env::Env,
     model::{AnswerForm, npy_header},
     spec::Spec,
+    store::outputs::{Content, write},
     text::shown_path,
 };
 
@@ -33,14 +32,8 @@ struct ArrayFile {
 }
 
 impl ArrayFile {
-    fn new(
-        flag: &str,
-        path: &Path,
-        width: usize,
-        args: &PredictArgs,
-    ) -> Result<Self, CommandError> {
-        check_new_file(flag, path, "npy", args.files.iter().chain([&args.model]))?;
-        check_writable(flag, path)?;
+    fn new(flag: &str, path: &Path, width: usize) -> Result<Self, CommandError> {
+        check_file_of_type(flag, path, "npy")?;
         let unfinished = tempfile::tempfile_in(folder_of(path)).map(BufWriter::new);
         Ok(Self { path: path.to_owned(), width, unfinished })
     }
@@ -57,7 +50,7 @@ impl ArrayFile {
     fn finish(self, element: &str, rows: usize, content: &str) -> Result<(), CommandError> {
         let Self { path, width, unfinished } = self;
         let name = shown_path(&path);
-        output_file::replace_with(&path, |out| {
+        write(Env::process(), &path, Content::Report, |out| {
             let mut values = unfinished?.into_inner()?;
             values.rewind()?;
             out.write_all(&npy_header(element, &[rows, width]))?;
@@ -83,8 +76,7 @@ impl Arrays {
     pub(super) fn begin(spec: &Spec, args: &PredictArgs) -> Result<Self, CommandError> {
         let form = AnswerForm::new(spec, None);
         let outputs = args.outputs.as_deref();
-        let outputs =
-            outputs.map(|path| ArrayFile::new("--outputs", path, form.output_count(), args));
+        let outputs = outputs.map(|path| ArrayFile::new("--outputs", path, form.output_count()));
         let mut arrays = Self {
             outputs: outputs.transpose()?,
             form,
@@ -94,7 +86,6 @@ impl Arrays {
         };
         let Some(path) = &args.embeddings else { return Ok(arrays) };
 
-        check_new_file("--embeddings", path, "npy", &args.outputs)?;
         let last = spec.network.top_shard().layer;
         let layer = args.layer.unwrap_or(last);
         if layer > last {
@@ -103,7 +94,7 @@ impl Arrays {
             )));
         }
         let width = spec.network.embedding_width(layer);
-        arrays.embeddings = Some((layer, ArrayFile::new("--embeddings", path, width, args)?));
+        arrays.embeddings = Some((layer, ArrayFile::new("--embeddings", path, width)?));
         Ok(arrays)
     }
 

@@ -14,12 +14,13 @@ mod sharing;
 mod sorting;
 mod why;
 
-use std::{io, path::Path, sync::Arc};
+use std::{io, sync::Arc};
 
 use super::shared::{
     backbone::require_backbone_of_file,
     checks::{check_writable, load_model, thread_count},
     error::CommandError,
+    named_files::{NamedFiles, Reads},
 };
 use crate::{
     app::{cli::PredictArgs, view},
@@ -33,7 +34,7 @@ use crate::{
 use answers::Answers;
 use arrays::Arrays;
 use destination::Destination;
-use ffp2p_files::output_file;
+use photo_table::unfinished_path;
 use progress::Progress;
 use sharing::Sharing;
 use sorting::Sorting;
@@ -44,7 +45,7 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     let pool = Pool::new(thread_count(args.threads, 1)?);
     let model = Arc::new(load_model(&args.model)?);
     let is_table = !model.spec.form.table.is_empty();
-    check_out(&model.spec, &args)?;
+    check_files(&model.spec, &args)?;
     check_task(&model.spec, &args)?;
     let mut arrays = Arrays::begin(&model.spec, &args)?;
     if args.is_shared() {
@@ -64,7 +65,7 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
         args.sort.as_deref().map(|out| Sorting::begin(&model, &args, out)).transpose()?;
     if sorting.is_some() {
         // Its folder may be that of `--out`, or have taken its name.
-        check_out(&model.spec, &args)?;
+        check_files(&model.spec, &args)?;
     }
 
     let env = Env::process();
@@ -169,6 +170,24 @@ fn open_journal(session: &mut Session<'_>, args: &PredictArgs) {
     }
 }
 
+fn check_files(spec: &Spec, args: &PredictArgs) -> Result<(), CommandError> {
+    let is_table = !spec.form.table.is_empty();
+    let out = args.out.as_deref().filter(|out| *out != "-");
+    NamedFiles::default()
+        .reads("the model", [&args.model], Reads::All)
+        .reads("the input", &args.files, if is_table { Reads::Data } else { Reads::Photos })
+        .reads_set(args.data.as_deref())
+        .reads_secret(&args.network)
+        .writes("--sort", args.sort.iter().map(|sorted| sorted.join(ORIGINS_FILE)))
+        .writes("--out", out)
+        .writes("--out", out.filter(|_| !is_table).map(unfinished_path))
+        .writes("--why", &args.why)
+        .writes("--outputs", &args.outputs)
+        .writes("--embeddings", &args.embeddings)
+        .check()?;
+    check_out(spec, args)
+}
+
 fn check_out(spec: &Spec, args: &PredictArgs) -> Result<(), CommandError> {
     let Some(out) = &args.out else { return Ok(()) };
     let takes_one = !spec.form.table.is_empty() && !spec.form.has_texts();
@@ -178,20 +197,12 @@ fn check_out(spec: &Spec, args: &PredictArgs) -> Result<(), CommandError> {
         "name a .csv or .parquet file, or - for standard output"
     } else if is_piped && (args.json || view::are_messages_events()) {
         "the JSON events need standard output; name a file"
-    } else if !is_piped && args.files.iter().any(|file| output_file::is_same(file, out)) {
-        "this would replace the table that is read; name another file"
     } else if takes_one && args.files.len() > 1 {
         "it holds one table; run the command once for each"
     } else if is_piped || is_made_with(out, args.sort.as_deref()) {
         return Ok(());
-    } else if is_origins(out, args) {
-        "--sort lists the origins of its photos there; name another file"
     } else {
         return check_writable("--out", out);
     };
     Err(CommandError::Usage(format!("--out {}: {reason}", shown_path(out))))
-}
-
-fn is_origins(out: &Path, args: &PredictArgs) -> bool {
-    args.sort.as_ref().is_some_and(|sorted| output_file::is_same(&sorted.join(ORIGINS_FILE), out))
 }

@@ -6,14 +6,16 @@ use std::{
     path::PathBuf,
 };
 
-use ffp2p_files::{atomic_file::folder_of, output_file};
+use ffp2p_files::atomic_file::folder_of;
 use ndarray::ArrayView1;
 
 use super::{destination::Destination, photo_table::PhotoTable};
 use crate::{
     app::view::StandardOutput,
     data::{CellType, ParquetWriter},
+    env::Env,
     model::AnswerForm,
+    store::outputs::{Content, write},
 };
 
 pub(super) enum PhotoList {
@@ -94,7 +96,9 @@ impl PhotoList {
             Self::Parquet(list) => {
                 let mut file = list.unfinished?.finish()?;
                 file.rewind()?;
-                output_file::replace_with(&list.path, |out| io::copy(&mut file, out).map(drop))
+                write(Env::process(), &list.path, Content::Report, |out| {
+                    io::copy(&mut file, out).map(drop)
+                })
             }
         }
     }

@@ -10,14 +10,18 @@ use std::{
 
 use ffp2p_files::{atomic_file::folder_of, output_file};
 
-use crate::data::Spreadsheet;
+use crate::{
+    data::Spreadsheet,
+    env::Env,
+    store::outputs::{self, Content},
+};
 
 pub(super) struct PhotoTable {
     /// Without `--top`, the table has only the columns that scripts expect.
     marks_unfamiliar: bool,
     header: Vec<String>,
     /// `None` for standard output, which has no folder.
-    unfinished_path: Option<PathBuf>,
+    out: Option<PathBuf>,
     /// The header and the answers. The file is made for the first answer.
     unfinished: Option<io::Result<File>>,
     answered: usize,
@@ -37,16 +41,23 @@ fn encoded(mut table: Spreadsheet, cells: &[String]) -> Vec<u8> {
     table.finish()
 }
 
-fn create(unfinished: &Path) -> io::Result<File> {
+/// Where the answers for `out` lie until they are complete.
+pub(super) fn unfinished_path(out: &Path) -> PathBuf {
+    out.with_extension("unfinished.csv")
+}
+
+fn create(out: &Path) -> io::Result<File> {
     let mut named = None;
-    let created = output_file::replace_with(unfinished, |file| {
+    let created = output_file::replace_with(&unfinished_path(out), |file| {
+        // The answers are as private here as they will be there. Some file systems have no modes.
+        drop(fs::metadata(out).and_then(|out| file.set_permissions(out.permissions())));
         named = Some(file.try_clone()?);
         Ok(())
     });
     match (created, named) {
         (Ok(()), Some(file)) => Ok(file),
         // The name matters only after an interruption.
-        _ => tempfile::tempfile_in(folder_of(unfinished)),
+        _ => tempfile::tempfile_in(folder_of(out)),
     }
 }
 
@@ -86,7 +97,7 @@ impl PhotoTable {
         Self {
             marks_unfamiliar,
             header,
-            unfinished_path: out.map(|out| out.with_extension("unfinished.csv")),
+            out: out.map(PathBuf::from),
             unfinished: None,
             answered: 0,
             failures: Vec::new(),
@@ -117,8 +128,8 @@ impl PhotoTable {
             return unfinished;
         }
 
-        let (mut file, start) = match &self.unfinished_path {
-            Some(path) => (create(path)?, Spreadsheet::new(b',')),
+        let (mut file, start) = match &self.out {
+            Some(out) => (create(out)?, Spreadsheet::new(b',')),
             None => (tempfile::tempfile()?, Spreadsheet::continued(b',')),
         };
         file.write_all(&encoded(start, &self.header))?;
@@ -126,11 +137,9 @@ impl PhotoTable {
     }
 
     pub(super) fn finish(mut self, out: &Path) -> io::Result<()> {
-        output_file::replace_with(out, |file| self.write(file))?;
-        if let Some(path) = &self.unfinished_path {
-            // There may be none.
-            let _ = fs::remove_file(path);
-        }
+        outputs::write(Env::process(), out, Content::Report, |file| self.write(file))?;
+        // There may be none.
+        let _ = fs::remove_file(unfinished_path(out));
         Ok(())
     }
 

@@ -6,8 +6,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ffp2p_files::output_file;
-
 use super::{
     answered_table::{AnsweredTable, Out},
     answers::Answers,
@@ -21,6 +19,7 @@ use crate::{
     data::{Column, DataError, Hints, PredictionInput, PredictionRecord, listed_names},
     env::{Cancelled, Env},
     model::{Model, bulk::Session},
+    store::outputs::{self, Content},
     text::shown_path,
 };
 
@@ -86,8 +85,10 @@ fn replace(
     path: &Path,
     fill: impl FnOnce(&mut File) -> Result<(), TableError>,
 ) -> Result<(), TableError> {
-    output_file::replace_with(path, |file| fill(file).map_err(io::Error::other))
-        .map_err(|error| error.downcast().unwrap_or_else(TableError::Write))
+    outputs::write(Env::process(), path, Content::Report, |file| {
+        fill(file).map_err(io::Error::other)
+    })
+    .map_err(|error| error.downcast().unwrap_or_else(TableError::Write))
 }
 
 /// Answers one row, of which only the texts are given.

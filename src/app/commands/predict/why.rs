@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
-use ffp2p_files::output_file;
-
 use super::answers::Answers;
 use crate::{
     app::{
         cli::PredictArgs,
-        commands::shared::{checks::check_writable, error::CommandError},
+        commands::shared::{
+            checks::{check_file_of_type, save_report},
+            error::CommandError,
+        },
         view,
     },
     data::{Reading, Source},
@@ -33,16 +34,10 @@ pub(super) fn explain(
                 "only photos are explained; `ffp2p eval` shows which columns count",
             ));
         }
-        [photo] if output_file::is_same(photo, picture) => {
-            return Err(refusal("this would replace the photo; name another file"));
-        }
         [photo] if !photo.is_dir() => photo,
         _ => return Err(refusal("it explains one answer; name one photo")),
     };
-    if !picture.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("png")) {
-        return Err(refusal("name a .png file"));
-    }
-    check_writable("--why", picture)?;
+    check_file_of_type("--why", picture, "png")?;
     let name = shown_path(photo);
     let file =
         read_photo(photo).map_err(|error| CommandError::Usage(format!("{name}: {error}")))?;
@@ -50,10 +45,7 @@ pub(super) fn explain(
         .explain(&name, &file, pool)
         .map_err(|error| CommandError::Usage(error.to_string()))?;
     answers.print_photo(&name, explanation.prediction());
-    explanation
-        .picture()
-        .and_then(|png| output_file::replace(picture, &png))
-        .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(picture))))?;
+    save_report(picture, explanation.picture())?;
     view::remark(&format!("{}: {}", shown_path(picture), explanation.caption()));
     args.data.as_deref().map_or(Ok(()), |data| name_nearest(model, &explanation, &data.parse()?))
 }

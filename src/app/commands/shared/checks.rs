@@ -1,6 +1,9 @@
 //! Checks of flags and files, made before any training or network search.
 
-use std::path::Path;
+use std::{
+    io::{self, Write as _},
+    path::Path,
+};
 
 use ffp2p_files::output_file;
 
@@ -8,6 +11,7 @@ use super::error::CommandError;
 use crate::{
     env::Env,
     model::{FileKind, Model},
+    store::outputs::{Content, write},
     system::pool::Pool,
     text::shown_path,
 };
@@ -37,19 +41,17 @@ pub(crate) fn check_ending(out: &Path) -> Result<(), CommandError> {
         .map_err(|reason| CommandError::Usage(format!("--out {}: {reason}", shown_path(out))))
 }
 
-/// Refuses an output file that lacks this ending, or is one of the command's `inputs`.
-pub(crate) fn check_new_file(
+/// Refuses an output file that lacks this ending, or cannot be written.
+pub(crate) fn check_file_of_type(
     flag: &str,
     path: &Path,
     ending: &str,
-    inputs: impl IntoIterator<Item = impl AsRef<Path>>,
 ) -> Result<(), CommandError> {
-    let has_ending = path.extension().is_some_and(|own| own.eq_ignore_ascii_case(ending));
-    if !has_ending || inputs.into_iter().any(|input| output_file::is_same(input.as_ref(), path)) {
+    if !path.extension().is_some_and(|own| own.eq_ignore_ascii_case(ending)) {
         let path = shown_path(path);
-        return Err(CommandError::Usage(format!("{flag} {path}: name a new .{ending} file")));
+        return Err(CommandError::Usage(format!("{flag} {path}: name a .{ending} file")));
     }
-    Ok(())
+    check_writable(flag, path)
 }
 
 /// Refuses an output file that cannot be written.
@@ -57,6 +59,15 @@ pub(crate) fn check_writable(flag: &str, path: &Path) -> Result<(), CommandError
     output_file::check(path, 0).map_err(|error| {
         CommandError::Usage(format!("{flag} {}: {error}; name another file", shown_path(path)))
     })
+}
+
+/// Writes a report into a file that the user named.
+pub(crate) fn save_report(path: &Path, bytes: io::Result<Vec<u8>>) -> Result<(), CommandError> {
+    bytes
+        .and_then(|bytes| {
+            write(Env::process(), path, Content::Report, |file| file.write_all(&bytes))
+        })
+        .map_err(|error| CommandError::Failed(format!("{}: {error}", shown_path(path))))
 }
 
 /// Loads a model that the user named, so a failure is a usage error.

@@ -87,7 +87,10 @@ impl CommandError {
     pub fn report(&self) {
         let text = self.to_string();
         if view::are_messages_events() {
-            return view::line(&Report::Error { kind: self.kind(), message: text }.to_json());
+            view::line(&Report::Error { kind: self.kind(), message: text.clone() }.to_json());
+            if view::failed_write().is_none() {
+                return;
+            }
         }
 
         let mut lines = Vec::new();
