@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use ffp2p_files::output_file;
 use ffp2p_proto::{Hash, NodeId, ShardId, Span};
 use serde::{Deserialize, Serialize};
 
@@ -24,8 +23,8 @@ struct Trained {
 /// The chapters that each peer trained, summed over a layer's shards, the most first.
 pub(crate) type Trainers = Vec<(NodeId, u64)>;
 
-/// Writes a record.
-pub(super) fn save(path: &Path, spans: &[Span]) -> Result<(), ModelError> {
+/// The text of a record.
+pub(crate) fn trained_by(spans: &[Span]) -> String {
     let trained: Vec<Trained> = spans
         .iter()
         .map(|span| Trained {
@@ -35,9 +34,7 @@ pub(super) fn save(path: &Path, spans: &[Span]) -> Result<(), ModelError> {
             peer: span.by.to_hex(),
         })
         .collect();
-    let text = serde_json::to_string(&trained).unwrap_or_else(|_| "[]".to_owned());
-    output_file::replace(path, text.as_bytes())
-        .map_err(|source| ModelError::Io { path: path.display().to_string(), source })
+    serde_json::to_string(&trained).unwrap_or_else(|_| "[]".to_owned())
 }
 
 /// Reads the trainers of each layer, the lowest layer first.
@@ -95,12 +92,13 @@ mod tests {
         let b = NodeId([2; 32]);
         let span = |shard, first, last, by| Span { shard: ShardId(shard), first, last, by };
         let file = tempfile::NamedTempFile::new().unwrap();
-        save(file.path(), &[span(0, 0, 0, a), span(0, 1, last, b), span(1, 0, 0, a)]).unwrap();
+        let save = |spans: &[Span]| std::fs::write(file.path(), trained_by(spans)).unwrap();
+        save(&[span(0, 0, 0, a), span(0, 1, last, b), span(1, 0, 0, a)]);
         let found = trainers(file.path(), &spec).unwrap();
         let shares = if last > 1 { vec![(b, last), (a, 1)] } else { vec![(a, 1), (b, 1)] };
         assert_eq!(found, [shares, vec![(a, 1)]]);
         for other in [span(2, 0, 0, a), span(0, 0, last + 1, a), span(0, 1, 0, a)] {
-            save(file.path(), &[other]).unwrap();
+            save(&[other]);
             let error = trainers(file.path(), &spec).unwrap_err();
             assert!(error.to_string().contains("of another one"), "{error}");
         }

@@ -17,7 +17,7 @@ use crate::{
     events::{Event, EventSink, PROGRESS, StepRate, Stopped, ready},
     model::{Model, ModelError, Which, eval_event, how_to_export, score},
     spec::Run,
-    store::{Disk, Durability, StoreError},
+    store::{Disk, Durability, StoreError, outputs::write_model},
     system::{control::JobControl, pool::Pool},
     train::{
         checkpointer::Checkpointer, diverged::Diverged, schedule::Schedule, sequential::Sequential,
@@ -171,7 +171,7 @@ pub(crate) fn train_and_store(
     let model = model.into_result(env, which)?;
 
     let hash = model.hash().to_string();
-    let saved = out.as_deref().map_or(Ok(()), |path| model.save_in(env, path));
+    let saved = out.as_deref().map_or(Ok(()), |path| write_model(env, &model, path));
     let needs_file = store.is_none() && (out.is_some() || durability != Durability::None);
     let file = match &out {
         Some(path) if saved.is_ok() => Some(path.clone()),

@@ -24,10 +24,9 @@ use serde_json::json;
 use super::{
     error::ModelError,
     formats::{
-        FileKind, Format, OnnxModel, from_safetensors, only_written, to_onnx, write_npz,
+        FileKind, Format, OnnxModel, PutFile, from_safetensors, only_written, to_onnx, write_npz,
         write_published, write_safetensors, write_transformers, write_web_page,
     },
-    provenance,
     results::probabilities,
     scoring::blocks,
     tuning::{comparison::Which, weight::weighted_mean},
@@ -242,9 +241,23 @@ impl Model {
         format: FileKind,
         order: &[String],
     ) -> Result<Option<String>, ModelError> {
+        self.write_through(env, path, format, order, &|path, fill| {
+            output_file::replace_with(path, fill)
+        })
+    }
+
+    /// As [`Model::write_ordered`], with `put` for each file.
+    pub(crate) fn write_through(
+        &self,
+        env: &Env,
+        path: &Path,
+        format: FileKind,
+        order: &[String],
+        put: PutFile<'_>,
+    ) -> Result<Option<String>, ModelError> {
         let io = |source| ModelError::Io { path: path.display().to_string(), source };
         if format == FileKind::Transformers && self.is_ensemble() {
-            let alone = self.tuned_member().write_ordered(env, path, format, order)?;
+            let alone = self.tuned_member().write_through(env, path, format, order, put)?;
             let notes = [ONLY_TUNED.to_owned()].into_iter().chain(alone);
             return Ok(Some(Vec::from_iter(notes).join("; ")));
         }
@@ -262,7 +275,7 @@ impl Model {
             attach_frozen(env, &self.spec)?;
         }
         if format == FileKind::Transformers {
-            return write_transformers(env, path, &self.spec, network, &metadata).map_err(io);
+            return write_transformers(env, path, &self.spec, network, &metadata, put).map_err(io);
         }
 
         let form = &quick.as_ref().map_or(self, QuickMember::model).spec.form;
@@ -276,7 +289,7 @@ impl Model {
 
         let quick = quick.as_ref().map(|quick| (quick.model().for_onnx(), quick.percent()));
         let onnx = || to_onnx(self.for_onnx(), quick, extractor.as_ref(), &metadata);
-        output_file::replace_with(path, |file: &mut fs::File| match format {
+        put(path, &|file| match format {
             FileKind::Safetensors => {
                 write_safetensors(file, self.tensor_views(&self.member_tensors()), &metadata)
             }
@@ -356,14 +369,6 @@ impl Model {
             entries.push(("ffp2p.step", self.step.to_string()));
         }
         entries.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
-    }
-
-    /// Writes the record of trainers as JSON.
-    ///
-    /// # Errors
-    /// If the file cannot be written.
-    pub(crate) fn save_trained_by(&self, path: &Path) -> Result<(), ModelError> {
-        provenance::save(path, &self.provenance)
     }
 
     /// Reads a model that [`Model::save`] wrote, and checks its hash.
