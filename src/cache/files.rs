@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! models/HASH           with HASH.receipt if ffp2p wrote it
+//! outputs/HASH          what an output file holds that ffp2p has written
 //! data/KIND-DIGITS/     a set: manifest.json, content or content.part, files-STAMP
 //! data/features-DIGITS/ the features of photos: content, its index, and job-HASH while they are computed
 //! data/previews-DIGITS/ the small images of a folder: content and index; during a job, photos and photos.index
@@ -24,6 +25,7 @@ use ffp2p_files::{claim_private_folder, host::lockable};
 use crate::{data::SampleStore, env::Env};
 
 pub(super) const MODELS: &str = "models";
+pub(super) const OUTPUTS: &str = "outputs";
 pub(super) const DATA: &str = "data";
 pub(crate) const INDEX: &str = "read";
 pub(super) const SEEN: &str = "seen";

@@ -9,6 +9,7 @@ pub(crate) mod features;
 pub(crate) mod files;
 mod journal_folder;
 pub(crate) mod models;
+pub(crate) mod outputs;
 pub(crate) mod owned_files;
 #[cfg(feature = "net")]
 pub(crate) mod previews;

@@ -17,8 +17,8 @@ use ffp2p_files::{
 };
 
 use super::files::{
-    CONTENT, DATA, FILE_LIST, INDEX, JOB, JOURNALS, MANIFEST, MODELS, PARTIAL, SEEN, SHORT_HASH,
-    read_small,
+    CONTENT, DATA, FILE_LIST, INDEX, JOB, JOURNALS, MANIFEST, MODELS, OUTPUTS, PARTIAL, SEEN,
+    SHORT_HASH, read_small,
 };
 
 /// What ffp2p keeps under a name.
@@ -207,6 +207,7 @@ pub(crate) fn cache(name: &str, _: &Path) -> Option<Kind> {
     match name {
         DATA => Some(Kind::Folder(data_sets)),
         MODELS => Some(Kind::Folder(models)),
+        OUTPUTS => Some(Kind::Folder(records)),
         _ => is_record(name).then_some(Kind::File),
     }
 }

@@ -28,7 +28,7 @@ pub(crate) use preparation::{Mode, PreparedJob, check_out, invite_helpers};
 pub(crate) use run::prepare_with_best_weights;
 pub use sweep::Sweep;
 #[cfg(feature = "cli")]
-pub(crate) use sweep::{NO_TEST_SAMPLES, Venue, of_run};
+pub(crate) use sweep::{Ended, NO_TEST_SAMPLES, Venue, of_run};
 
 /// Why a [`Job`] gave no model. Messages name the flags of the program.
 ///

@@ -9,8 +9,9 @@ use crate::{
         commands::shared::{
             access::unlocking,
             backbone::{require_backbone, require_backbone_of_file},
-            checks::{check_ending, check_writable, load_model},
+            checks::{check_ending, check_writable, load_model, save_report},
             error::CommandError,
+            named_files::{NamedFiles, Reads},
         },
         view::{
             self,
@@ -20,7 +21,7 @@ use crate::{
     env::Env,
     events::{Event, EventSink, Note, Topic, notes::note, progress::JobProgress},
     job::check_out,
-    model::{FileKind, Model, Which, check_transformers_folder},
+    model::{FileKind, Model, TRANSFORMERS_FILES, Which, check_transformers_folder, trained_by},
     node::{
         joining::{model_fetching::IfUnfinished, network::Online},
         lifecycle::{
@@ -32,9 +33,9 @@ use crate::{
         assembly::{assemble, run_in_store},
         choice::check_run,
     },
+    store::outputs::write_model_as,
     text::shown_path,
 };
-use ffp2p_files::output_file;
 
 pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     let env = Env::process();
@@ -75,11 +76,11 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
             Note::about(Topic::Task, "preparing a head for transformers, which can take minutes"),
         );
     }
-    if let Some(caveat) = model.write_ordered(env, &args.out, format, &[])? {
+    if let Some(caveat) = write_model_as(env, &model, &args.out, format)? {
         view::remark(&caveat);
     }
     if let Some(path) = &args.trained_by {
-        model.save_trained_by(path)?;
+        save_report(path, Ok(trained_by(&model.provenance).into()))?;
     }
     if let Some((online, network)) = online.as_ref().zip(network.as_ref()) {
         online.block_on(exported.send_receipt(env, network));
@@ -140,6 +141,16 @@ fn out_file(args: &ExportArgs) -> Option<&Path> {
 }
 
 fn check_args(args: &ExportArgs) -> Result<(), CommandError> {
+    let in_folder = TRANSFORMERS_FILES.iter().filter(|_| out_file(args).is_none());
+    NamedFiles::default()
+        .reads("the model that is converted", &args.model, Reads::All)
+        .reads("the store", &args.store, Reads::Data)
+        .reads_secret(&args.network)
+        .writes("--out", out_file(args))
+        .writes("--out", in_folder.map(|name| args.out.join(name)))
+        .writes("--trained-by", &args.trained_by)
+        .check()?;
+
     if args.format.is_none() {
         check_ending(&args.out)?;
     }
@@ -151,10 +162,6 @@ fn check_args(args: &ExportArgs) -> Result<(), CommandError> {
     }
     if let Some(path) = &args.trained_by {
         check_writable("--trained-by", path)?;
-        if output_file::is_same(path, &args.out) {
-            let text = "--trained-by: this is the file of --out; name another";
-            return Err(CommandError::Usage(text.to_owned()));
-        }
     }
     Ok(args.run.as_deref().map_or(Ok(()), check_run)?)
 }
