@@ -7,7 +7,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{checks::check_ending, error::CommandError, network::protocol_config};
+use super::{
+    checks::check_ending, error::CommandError, named_files::NamedFiles, network::protocol_config,
+};
 use crate::{
     app::{
         cli::{NodeArgs, OutputArgs},
@@ -39,6 +41,12 @@ pub(crate) fn check_nodes(
     stores: &[PathBuf],
 ) -> Result<CheckedNode, CommandError> {
     args.network.check_rendezvous()?;
+    // `up` has checked the files that the user named, and has set the model of its default file aside.
+    if job.chosen.is_none() {
+        NamedFiles::of_training([job], &args.spec, &args.output)
+            .reads_secret(&args.network)
+            .check()?;
+    }
     check_job(job, &args.output, stores, args.network.rendezvous.as_deref())?;
     let protocol = protocol_config(&args.keep)?;
 
