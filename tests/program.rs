@@ -24,12 +24,14 @@ mod commands {
     mod machine;
     mod models;
     mod orientation;
+    mod outputs;
     pub(crate) mod pages;
     mod pipes;
     mod private_samples;
     mod real_sizes;
     mod screens;
     mod stores;
+    mod sweep_faults;
     pub(crate) mod sweeps;
     pub(crate) mod tasks;
     mod terminal;

@@ -1,11 +1,6 @@
 //! A sweep, from its settings to its comparison: alone, or with the machines that join.
 
-use std::{
-    collections::BTreeMap,
-    sync::Arc,
-    thread::sleep,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, sync::Arc, thread::sleep, time::Duration};
 
 use ffp2p_net::Machine;
 use ffp2p_proto::{BlobRef, Hash, sweep::MAX_RUNS};
@@ -55,6 +50,9 @@ use crate::{
 /// With the comparison complete, the command waits this long for the next model to arrive or to be copied.
 const DELIVERY_PATIENCE: Duration = Duration::from_secs(120);
 
+/// How often the best model is made again if its files vanish before it is read.
+const MAX_LOSSES: usize = 2;
+
 pub(crate) const NO_TEST_SAMPLES: &str =
     "a sweep needs test samples to compare its runs; raise --test-share";
 
@@ -88,6 +86,20 @@ pub(crate) struct Venue<'a> {
     pub(crate) nice: bool,
 }
 
+/// What a complete sweep has found.
+#[derive(Debug)]
+pub(crate) struct Ended {
+    pub(crate) comparison: Comparison,
+    /// `None` if all runs have diverged.
+    pub(crate) best: Option<Model>,
+    /// Why no later command will find the best model, if it was to be stored.
+    #[cfg_attr(
+        not(feature = "cli"),
+        expect(dead_code, reason = "a program holds on to the model")
+    )]
+    pub(crate) store_failure: Option<String>,
+}
+
 impl Sweep {
     /// The most runs in a sweep.
     pub const MAX_RUNS: usize = MAX_RUNS;
@@ -113,7 +125,8 @@ impl Sweep {
     pub fn train(&self, sink: impl EventSink) -> Result<(Comparison, Option<Model>), JobError> {
         let venue = Venue { network: None, nice: false };
         let env = self.job.env()?.interruptible();
-        Ok(self.run(&env, &venue, &mut Tracker::new(Box::new(sink)), &mut |_| ())?)
+        let ended = self.run(&env, &venue, &mut Tracker::new(Box::new(sink)), &mut |_| ())?;
+        Ok((ended.comparison, ended.best))
     }
 
     /// As [`Sweep::train`], together with the machines that run `ffp2p join`. They get the data set. It blocks, so
@@ -139,7 +152,8 @@ impl Sweep {
             nice: false,
         };
         let env = sweep.job.env()?.interruptible();
-        Ok(sweep.run(&env, &venue, &mut Tracker::new(Box::new(sink)), &mut |_| ())?)
+        let ended = sweep.run(&env, &venue, &mut Tracker::new(Box::new(sink)), &mut |_| ())?;
+        Ok((ended.comparison, ended.best))
     }
 
     pub(crate) fn name(&self) -> String {
@@ -188,7 +202,7 @@ impl Sweep {
         venue: &Venue<'_>,
         sink: &mut dyn EventSink,
         show: &mut dyn FnMut(&Comparison),
-    ) -> Result<(Comparison, Option<Model>), JoinError> {
+    ) -> Result<Ended, JoinError> {
         let member = self.start(env, venue, sink)?;
         let _working = Working::new();
         member.set_active(true);
@@ -199,55 +213,34 @@ impl Sweep {
             WaitWatch::start(env, Lookout::beside(env, net, Some(id)), id)
         });
         let mut reporter = Reporter::default();
-        // How many models are on their way, and since when.
-        let mut delivery: Option<(usize, Instant)> = None;
-        loop {
-            if let Some(comparison) = reporter.update(&member, sink) {
-                show(comparison);
+        let mut losses = 0;
+        let best = loop {
+            await_completion(&member, &mut reporter, waits.as_mut(), sink, show)?;
+            let Some(run) = member.best() else { break None };
+            if let Some(model) = member.local_model(run, Which::Best) {
+                break Some((run, model?));
             }
-            if let Some(text) = waits.as_mut().and_then(WaitWatch::take_note) {
-                note(sink, text);
+            losses += 1;
+            if losses > MAX_LOSSES {
+                return Err(input(
+                    "the best model can no longer be read from this disk; the same command trains it again",
+                ));
             }
-            if let Some(error) = member.take_failure() {
-                return Err(error);
-            } else if member.is_closed() {
-                return Err(Cancelled.into());
-            }
-
-            match (reporter.is_complete().then(|| member.undelivered()), delivery) {
-                (None, _) => delivery = None,
-                (Some(0), _) => break,
-                (Some(left), Some((before, since))) if left == before => {
-                    if since.elapsed() >= DELIVERY_PATIENCE {
-                        break;
-                    }
-                }
-                (Some(left), _) => {
-                    if delivery.is_none() {
-                        note(
-                            sink,
-                            "exchanging the other models with the helpers; Ctrl-C skips that",
-                        );
-                    }
-                    delivery = Some((left, Instant::now()));
-                }
-            }
-            sleep(CONTROL_POLL);
-        }
-
-        let lost = || {
-            input(
-                "the best model can no longer be read from this disk; the same command trains it again",
-            )
+            note(sink, "the best model has vanished from this disk, and is made again");
         };
-        let best = member.best().map(|run| member.local_model(run, Which::Best).ok_or_else(lost));
+
         let comparison = reporter.into_comparison().ok_or(Cancelled)?;
         Catalogue::of(env).amend(&self.entry(member.plan(), venue), |entry| entry.percent = 100);
-        let best = best.transpose()?.transpose()?;
-        if let Some((network, _, runtime)) = &venue.network {
+        let (run, best) = best.unzip();
+        let is_stored = Storage::from_flag(self.job.store.as_deref()) != Storage::Memory;
+        let store_failure = run.filter(|_| is_stored).and_then(|run| member.persist(run).err());
+        // Without a receipt, the helpers keep what this disk has refused.
+        if let Some((network, _, runtime)) =
+            venue.network.as_ref().filter(|_| store_failure.is_none())
+        {
             runtime.block_on(send_receipt(env, network, id));
         }
-        Ok((comparison, best))
+        Ok(Ended { comparison, best, store_failure })
     }
 
     fn entry(&self, plan: &Plan, venue: &Venue<'_>) -> Entry {
@@ -352,6 +345,50 @@ impl Sweep {
             sink.is_first = false;
         }
         first.ok_or_else(|| Cancelled.into())
+    }
+}
+
+/// Reports until the comparison is complete, and the kept models have arrived or take too long.
+fn await_completion(
+    member: &Member,
+    reporter: &mut Reporter,
+    mut waits: Option<&mut WaitWatch>,
+    sink: &mut dyn EventSink,
+    show: &mut dyn FnMut(&Comparison),
+) -> Result<(), JoinError> {
+    // How many models are on their way, and for how long. That is a sum of pauses, because the clock also runs while
+    // the process is suspended.
+    let mut delivery: Option<(usize, Duration)> = None;
+    loop {
+        if let Some(comparison) = reporter.update(member, sink) {
+            show(comparison);
+        }
+        if let Some(text) = waits.as_deref_mut().and_then(WaitWatch::take_note) {
+            note(sink, text);
+        }
+        if let Some(error) = member.take_failure() {
+            return Err(error);
+        } else if member.is_closed() {
+            return Err(Cancelled.into());
+        }
+
+        match (reporter.is_complete().then(|| member.undelivered()), delivery) {
+            (None, _) => delivery = None,
+            (Some(0), _) => return Ok(()),
+            (Some(left), Some((before, waited))) if left == before => {
+                if waited >= DELIVERY_PATIENCE {
+                    return Ok(());
+                }
+                delivery = Some((left, waited + CONTROL_POLL));
+            }
+            (Some(left), _) => {
+                if delivery.is_none() {
+                    note(sink, "exchanging the other models with the helpers; Ctrl-C skips that");
+                }
+                delivery = Some((left, Duration::ZERO));
+            }
+        }
+        sleep(CONTROL_POLL);
     }
 }
 

@@ -1,6 +1,6 @@
 //! A `join` in a sweep. It stays a member after it has turned to other work, so that its results and copies remain at hand.
 
-use std::{ops::ControlFlow, path::PathBuf, sync::Arc};
+use std::{ops::ControlFlow, path::PathBuf, sync::Arc, time::Duration};
 
 use ffp2p_proto::Hash;
 use tokio::time::sleep;
@@ -17,8 +17,14 @@ use crate::{
             Member, MemberOptions, Place, Plan, Purpose, Reporter, Saved, looking::fetch_plan,
         },
     },
-    store::kept::catalogue::{Entry, Role, Storage},
+    store::{
+        kept::catalogue::{Entry, Role, Storage},
+        outputs::write_model,
+    },
 };
+
+/// A member ends when its sweep is stopped or removed. The lifecycle gets this long to learn of that too.
+const CLOSING_TIME: Duration = Duration::from_secs(10);
 
 /// Why a machine leaves a sweep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +33,8 @@ enum Leaving {
     CalledAway,
     /// It was to stay only until the end.
     Done,
+    /// Its member has ended, although the sweep goes on.
+    Closed,
 }
 
 impl<F: Frontend> Session<F> {
@@ -59,13 +67,20 @@ impl<F: Frontend> Session<F> {
         self.catalogue.amend(&entry, |entry| entry.percent = percent);
         self.catalogue.sync_requests(&entry, self.env.requests());
 
-        if leaving? == Leaving::Done {
+        let leaving = leaving?;
+        if leaving == Leaving::Done {
             return Ok(ControlFlow::Break(()));
         } else if self.follower.is_withdrawn(plan.id()) {
             note(&mut *sink, Note::about(Topic::Stopped, format!("sweep {label} was stopped")));
             if self.is_helper() {
                 Saved::erase_data(&self.env, &plan);
             }
+        } else if leaving == Leaving::Closed {
+            note(
+                &mut *sink,
+                format!("this machine has dropped out of sweep {label}, and will join it again"),
+            );
+            self.follower.failed(None);
         } else if self.follower.leave_sweep(member.is_finished()) {
             note(
                 &mut *sink,
@@ -165,7 +180,14 @@ impl<F: Frontend> Session<F> {
         let mut out = options.job.out.as_deref();
         let attending = async {
             let mut reporter = Reporter::default();
+            let mut closed_for = Duration::ZERO;
             loop {
+                if member.is_closed() {
+                    closed_for += TICK;
+                    if closed_for >= CLOSING_TIME {
+                        return Ok(Leaving::Closed);
+                    }
+                }
                 if member.is_settled() && (!member.is_finished() || out.is_some()) {
                     member.fetch_inputs(sink).await?;
                 }
@@ -178,7 +200,7 @@ impl<F: Frontend> Session<F> {
                     && let Some(best) = member.best()
                 {
                     let model = member.fetch_model(best, Which::Best).await?;
-                    model.save_in(env, path)?;
+                    write_model(env, &model, path)?;
                     let (file, model) = (path.display().to_string(), model.hash().to_string());
                     sink.on_event(&Event::Saved { file, model });
                     out = None;

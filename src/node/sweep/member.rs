@@ -3,7 +3,7 @@
 use std::{
     sync::Arc,
     thread::{self, JoinHandle},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use ffp2p_net::{Config, Handle, RunInfo};
@@ -190,10 +190,18 @@ impl Member {
         if shared.options.purpose == Purpose::Look {
             shared.shelf.restore(run, false, &[]);
         }
-        let set = shared.shelf.read(run)?;
+        let set = shared.read(run)?;
         let digest = set.parcel.digest(shared.plan.run_plan(run));
         let claimed = shared.judged().sweep.claims().result(run)?.model;
         (claimed == digest).then(|| Ok(shared.assemble(run, &set, which)?))
+    }
+
+    /// Makes sure that a later command finds the results and the model of this run.
+    ///
+    /// # Errors
+    /// In words, if they would be lost with this member.
+    pub(crate) fn persist(&self, run: u16) -> Result<(), String> {
+        self.shared.persist(run)
     }
 }
 
@@ -211,12 +219,12 @@ impl Drop for Member {
 async fn talk(shared: Arc<Shared>, net: Handle, events: mpsc::Receiver<ffp2p_net::Event>) {
     let is_observer = shared.options.purpose == Purpose::Look;
     let ending = async {
-        let mut standing = Instant::now();
-        while !shared.is_closed() && !shared.is_removed() && standing.elapsed() < STOP_DELAY {
-            if !shared.env.requests().is_stopped(shared.plan.id()) {
-                standing = Instant::now();
-            }
+        // The pauses are added up, because the clock also runs while the process is suspended.
+        let mut stopped_for = Duration::ZERO;
+        while !shared.is_closed() && !shared.is_removed() && stopped_for < STOP_DELAY {
             sleep(2 * TICK).await;
+            let is_stopped = shared.env.requests().is_stopped(shared.plan.id());
+            stopped_for = if is_stopped { stopped_for + 2 * TICK } else { Duration::ZERO };
         }
     };
     tokio::select! {

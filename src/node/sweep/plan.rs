@@ -356,7 +356,7 @@ pub(super) mod tests {
     pub(in crate::node::sweep) fn plan(seeds: u64, model_space: u64) -> Plan {
         let data = Data::open("digits:200+40").unwrap();
         let runs = (1..=seeds).map(|seed| PlannedRun {
-            spec: Spec::builder().layers([784, 8]).epochs(1).seed(seed).build(&data).unwrap(),
+            spec: Spec::builder().layers([784, 8]).epochs(2).seed(seed).build(&data).unwrap(),
             settings: [("seed".to_owned(), seed.to_string())].into(),
             quick: None,
         });

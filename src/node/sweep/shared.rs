@@ -4,6 +4,7 @@
 
 use std::{
     collections::BTreeSet,
+    io,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -37,6 +38,7 @@ use crate::{
     node::JoinError,
     spec::Run,
     system::{pool::Pool, private_seed},
+    text::shown_path,
 };
 
 /// New results reach the disk at most this often, unless they are this machine's own.
@@ -151,11 +153,43 @@ impl Shared {
         self.save();
     }
 
+    /// A failure stops no sweep, and the next write has all results again.
     pub(super) fn save(&self) {
+        if let Err(error) = self.write_results() {
+            tracing::debug!(%error, "the results of a sweep are not kept yet");
+        }
+    }
+
+    /// Tries again to write what a full or busy disk has refused: the model of this run, the plan and the results.
+    pub(super) fn persist(&self, run: u16) -> Result<(), String> {
+        let _keeping = self.keeping.lock();
+        if self.shelf.is_temporary(run)
+            && let Some(set) = self.shelf.read(run)
+        {
+            self.shelf.keep(run, &set).map_err(|error| error.to_string())?;
+        }
+
+        let saved = self.options.saved.as_ref().ok_or("this user has no folder for sweeps")?;
+        let plan = if self.is_on_disk { Ok(()) } else { saved.write_plan(&self.plan) };
+        plan.and_then(|()| self.write_results())
+            .map_err(|error| format!("{}: {error}", shown_path(saved.folder())))
+    }
+
+    /// The stored set of a run. If it is gone, the sweep fetches or trains it again.
+    pub(super) fn read(&self, run: u16) -> Option<Set> {
+        let _keeping = self.keeping.lock();
+        let set = self.shelf.read(run);
+        if set.is_none() {
+            self.state().sweep.set_held(run, None);
+        }
+        set
+    }
+
+    fn write_results(&self) -> io::Result<()> {
         let Some(saved) =
             self.options.saved.as_ref().filter(|_| self.options.purpose != Purpose::Look)
         else {
-            return;
+            return Ok(());
         };
         let mut last = self.saved.lock();
         let state = self.state();
@@ -170,9 +204,7 @@ impl Shared {
             made: self.shelf.made(),
             provenance: self.shelf.provenance(),
         };
-        if let Err(error) = saved.write_results(&results) {
-            tracing::debug!(%error, "the results of a sweep are not kept");
-        }
+        saved.write_results(&results)
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
@@ -301,12 +333,24 @@ impl Shared {
         let surplus = self.state().sweep.surplus();
         for run in surplus {
             self.state().sweep.set_held(run, None);
-            self.shelf.remove(run);
+            self.shelf.remove(run, || self.has_other_sweep(run));
         }
         let (at, revision) = *self.saved.lock();
         if at.elapsed() >= SAVE_INTERVAL && revision != self.state().revision() {
             self.save();
         }
+    }
+
+    /// Whether another sweep of this user has this run too, and so its store.
+    fn has_other_sweep(&self, run: u16) -> bool {
+        let MemberOptions { purpose, saved, .. } = &self.options;
+        if *purpose != Purpose::Ask {
+            return false;
+        }
+        let others =
+            Saved::all(&self.env, true).into_iter().filter(|it| Some(it) != saved.as_ref());
+        let id = self.plan.run_id(run);
+        others.filter_map(|other| other.plan()).any(|plan| plan.number_of(id).is_some())
     }
 
     pub(super) fn run(&self, run: u16) -> Result<Run, JoinError> {

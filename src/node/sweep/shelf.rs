@@ -1,10 +1,11 @@
 //! The checkpoints that a member holds: one set for each run, in a store of that run.
 //!
-//! Rule: a set is replaced only by a further one, and a run that the user kept before the sweep is never deleted.
+//! Rule: a set is replaced only by a further one, and a run that the user kept before the sweep is never deleted. Other
+//! commands use the same stores, so what a store holds now decides, not what this member has put there.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::Arc,
 };
 
@@ -302,7 +303,7 @@ impl Shelf {
         written.map(drop)
     }
 
-    /// Returns the folder of the blobs.
+    /// Returns the folder of the blobs, unless the set has no store, or that holds a further one.
     fn write(&self, run: u16, set: &Set) -> Result<Option<PathBuf>, StoreError> {
         let spec = self.plan.spec(run);
         let Some(folder) = self.folder(run) else { return Ok(None) };
@@ -327,18 +328,38 @@ impl Shelf {
         if let Some(audience) = &self.audience {
             audience.enforce(&disk, false)?;
         }
+
+        let step = set.parcel.step(self.plan.run_plan(run));
+        if self.step_in(run, disk.store()) > step {
+            return Ok(None);
+        }
         disk.replace(&set.checkpoints())?;
-        if !is_foreign {
+        if !is_foreign && self.step_in(run, &folder.join(FOREIGN_STORE)) <= step {
             self.remove_foreign(run);
         }
         Ok(Some(disk.blobs().to_owned()))
+    }
+
+    /// The furthest step of which a store has all checkpoints now.
+    fn step_in(&self, run: u16, store: &Path) -> u64 {
+        let listed = Disk::listed_while_in_use(store, self.plan.spec(run));
+        let checkpoints = listed.into_iter().map(|(checkpoint, _)| checkpoint).collect();
+        Parcel { checkpoints, ..Parcel::default() }.step(self.plan.run_plan(run))
+    }
+
+    /// Whether the set of a run lasts only as long as this process.
+    pub(super) fn is_temporary(&self, run: u16) -> bool {
+        let contents = self.contents.lock();
+        let mut files = contents.stored.get(&run).into_iter().flat_map(|shelved| &shelved.files);
+        files.any(|file| matches!(file, Content::Temporary(_)))
     }
 
     fn entry(&self, run: u16) -> Entry {
         Entry::new(self.plan.spec(run), Role::Asked, Scope::new(None, None))
     }
 
-    pub(super) fn remove(&self, run: u16) {
+    /// Gives up the set of a run. `has_other_sweep` tells whether its files must stay for another sweep of this user.
+    pub(super) fn remove(&self, run: u16, has_other_sweep: impl FnOnce() -> bool) {
         let _writing = self.writing.lock();
         let mut contents = self.contents.lock();
         contents.stored.remove(&run);
@@ -346,12 +367,12 @@ impl Shelf {
         drop(contents);
 
         let is_kept = matches!(self.place, Place::Kept(_));
-        if !is_made {
+        let Some(folder) = self.folder(run) else { return };
+        if !is_made || has_other_sweep() {
             return;
         } else if is_kept && self.has_other_user(run) {
             return self.remove_foreign(run);
         }
-        let Some(folder) = self.folder(run) else { return };
         let layout = if is_kept { owned_files::run } else { owned_files::store };
         match OwnedFiles::find(&folder, layout).delete() {
             Ok(()) if is_kept => Catalogue::of(&self.env).forget(&self.entry(run)),
@@ -393,7 +414,15 @@ impl Shelf {
         let Shelved { parcel, files } = contents.stored.get_mut(&run)?;
         let blobs = parcel.checkpoints.iter().zip(files).map(|(checkpoint, file)| match file {
             Content::Stored(path) => {
-                read_blob(path.parent()?, checkpoint.blob.hash, checkpoint.blob.size).ok()?
+                let read = |blobs: &Path| {
+                    read_blob(blobs, checkpoint.blob.hash, checkpoint.blob.size).ok()?
+                };
+                read(path.parent()?).or_else(|| {
+                    // Another command may have put the same bytes into another store, and removed this one.
+                    let blobs = self.blobs_with(run, checkpoint.blob.hash)?;
+                    *path = blobs.join(checkpoint.blob.hash.to_string());
+                    read(&blobs)
+                })
             }
             Content::Temporary(spool) => spool.read(0, checkpoint.blob.size).ok().map(Bytes::from),
         });
@@ -402,6 +431,14 @@ impl Shelf {
             contents.stored.remove(&run);
         }
         set
+    }
+
+    /// The folder of the blobs of any store of the run that has this checkpoint.
+    fn blobs_with(&self, run: u16, hash: Hash) -> Option<PathBuf> {
+        let stores = Disk::stores(&self.folder(run)?);
+        let mut listed =
+            stores.iter().flat_map(|store| Disk::listed_while_in_use(store, self.plan.spec(run)));
+        listed.find(|(checkpoint, _)| checkpoint.blob.hash == hash).map(|(_, blobs)| blobs)
     }
 
     /// The furthest parcel of a run, for a peer that is about to fetch its checkpoints.
@@ -430,5 +467,51 @@ impl Shelf {
             let at = parcel.checkpoints.iter().position(|it| it.blob.hash == *hash)?;
             files[at].part(offset, len)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        data::Data,
+        node::sweep::plan::tests::plan,
+        spec::Run,
+        system::pool::Pool,
+        train::{schedule::Schedule, sequential::Sequential},
+    };
+
+    /// The sets of the first run after its first chapter, and after its last.
+    fn first_and_last(plan: &Plan) -> [Set; 2] {
+        let spec = plan.spec(0).clone();
+        let run =
+            Run { spec: spec.clone(), data: Data::open("digits:200+40").unwrap(), start: None };
+        let mut training = Sequential::new(spec, Schedule::new(&run, 1).unwrap());
+        let sets = (0..plan.run_plan(0).chapters()).map(|chapter| {
+            training.chapter(chapter, &Pool::new(1)).unwrap();
+            Set::new(training.checkpoints(), &Parcel::default())
+        });
+        let mut sets = Vec::from_iter(sets);
+        [sets.remove(0), sets.pop().unwrap()]
+    }
+
+    #[test]
+    fn a_sweep_that_is_behind_leaves_a_finished_model_alone() {
+        let folder = tempfile::tempdir().unwrap();
+        let plan = Arc::new(plan(1, u64::MAX));
+        let place = Place::Folder(folder.path().to_owned());
+        let shelf = || Shelf::new(Env::process(), Arc::clone(&plan), place.clone(), [1; 32], None);
+        let [first, last] = first_and_last(&plan);
+
+        let (behind, ahead) = (shelf(), shelf());
+        behind.keep(0, &first).unwrap();
+        ahead.keep(0, &last).unwrap();
+        behind.keep(0, &first).unwrap();
+        assert_eq!(behind.read(0).unwrap().blobs, first.blobs);
+        assert_eq!(ahead.read(0).unwrap().blobs, last.blobs);
+
+        behind.remove(0, || true);
+        let restored = shelf().restore(0, false, &[]).unwrap();
+        assert_eq!(restored.checkpoints, last.parcel.checkpoints);
     }
 }

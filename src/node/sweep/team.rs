@@ -12,7 +12,7 @@ use ffp2p_proto::{
 use parking_lot::Mutex;
 use tokio::{
     sync::mpsc,
-    time::{Duration, Instant, sleep},
+    time::{Duration, sleep},
 };
 
 use super::{
@@ -73,7 +73,8 @@ pub(super) fn train(
         let (net, state) = (node.net().clone(), node.own_state());
         let (control, controls) = mpsc::channel(1);
         let recalled = async {
-            let mut unfinished = Instant::now();
+            // The pauses are added up, because the clock also runs while the process is suspended.
+            let mut lingered = Duration::ZERO;
             loop {
                 sleep(TICK).await;
                 let machines = net.machines();
@@ -84,10 +85,12 @@ pub(super) fn train(
                 }
                 shared.state().curve = curve.lock().clone();
                 let own = *state.borrow();
-                if own.standing == Standing::Complete || unfinished.elapsed() >= LINGER {
+                if own.standing == Standing::Complete || lingered >= LINGER {
                     return Dismissal { is_stopped: false, is_last: false };
-                } else if own.standing != Standing::Needed {
-                    unfinished = Instant::now();
+                } else if own.standing == Standing::Needed {
+                    lingered += TICK;
+                } else {
+                    lingered = Duration::ZERO;
                     let course = shared.advance(own.progress.permille.min(DONE - 1));
                     // A second request would end the node without a hand-over.
                     if course == Course::Yield && !own.is_leaving {
