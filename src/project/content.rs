@@ -8,7 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ffp2p_files::{atomic_file, output_file};
+use ffp2p_files::atomic_file;
 use serde::Serialize;
 use zip::{CompressionMethod, ZipWriter, write::SimpleFileOptions};
 
@@ -28,6 +28,7 @@ use crate::{
         png_file, preview, table_ending,
     },
     env::Env,
+    store::outputs,
     text::shown_path,
 };
 
@@ -79,7 +80,7 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
 
 /// Writes a zip of these files, each under its name. Photos are compressed already, so they are only stored.
 pub(crate) fn write_zip(path: &Path, files: Vec<(String, PathBuf)>) -> io::Result<()> {
-    output_file::replace_with(path, |file: &mut File| {
+    outputs::write(Env::process(), path, outputs::Content::Archive, |file| {
         let options = SimpleFileOptions::default().compression_method(CompressionMethod::Stored);
         let mut zip = ZipWriter::new(file);
         for (name, source) in files {

@@ -1,6 +1,10 @@
 //! `ffp2p projects`: lists and changes the projects of `ffp2p open`.
 
-use super::shared::{backbone::require_backbone, error::CommandError};
+use super::shared::{
+    backbone::require_backbone,
+    error::CommandError,
+    named_files::{NamedFiles, Reads},
+};
 use crate::{
     app::{
         child_process::SECRET_VARIABLE,
@@ -61,7 +65,12 @@ pub(super) fn run(args: ProjectsArgs) -> Result<(), CommandError> {
                 "deleted; `ffp2p projects undo` brings it back within {UNDO_DAYS} days, and `ffp2p projects purge` deletes it for good"
             ));
         }
-        Command::Zip { project, out } => projects.open(&project)?.write_zip(&out)?,
+        Command::Zip { project, out } => {
+            let project = projects.open(&project)?;
+            let files = NamedFiles::default().reads("the project", [project.path()], Reads::All);
+            files.writes("zip", [&out]).check()?;
+            project.write_zip(&out)?;
+        }
         Command::Undo { project } => undo(&projects, project.as_deref())?,
         Command::Purge { project } => purge(&projects, project.as_deref())?,
     }

@@ -1,10 +1,12 @@
 //! `ffp2p sweep`: trains every combination of some settings, with the machines that join, and compares the runs.
 
 use super::shared::{
+    best_model,
     checks::thread_count,
     dry_run::check_for_node,
     error::CommandError,
     event_sinks::event_sinks,
+    named_files::NamedFiles,
     page::serve_while_watched,
     signals::Signals,
     start_checks::{CheckedNode, check_alone, check_nodes},
@@ -18,7 +20,7 @@ use crate::{
     data::{Source, counted},
     env::Env,
     events::{
-        Event, EventSink, Note, Topic, notes::note, report_parts::PlannedSettings, reports::Report,
+        Event, Note, Topic, notes::note, report_parts::PlannedSettings, reports::Report,
         settings_in_words,
     },
     job::{Job, Sweep, Venue, of_run},
@@ -60,12 +62,13 @@ pub(super) fn run(mut args: SweepArgs) -> Result<(), CommandError> {
         Some(check_nodes(&job, node, node.store.as_slice())?)
     };
     let sweep = Sweep { job, axes };
+    let jobs = sweep.jobs()?;
+    NamedFiles::of_training(jobs.iter().map(|(job, _)| job), &node.spec, &node.output).check()?;
     let Some(signals) = signals else {
         print_dry_run(check_runs(&sweep)?, node.output.json);
         return Ok(());
     };
     // Other data need no features and no trials, so preparing their runs is the check.
-    let jobs = sweep.jobs()?;
     let has_work = |job: &Job| {
         matches!(job.config.source(), Ok(Source::Folder { .. } | Source::Csv { .. }))
             || job.config.settings.features.is_some()
@@ -86,31 +89,11 @@ pub(super) fn run(mut args: SweepArgs) -> Result<(), CommandError> {
     let venue = Venue { network, nice: node.nice };
     let mut show = |comparison: &_| site.iter().for_each(|site| site.show_comparison(comparison));
     let ended = sweep.run(env, &venue, &mut *sink, &mut show);
-    let (last, best) = ended.map_err(|error| {
+    let ended = ended.map_err(|error| {
         if error.is_cancelled() { CommandError::Interrupted } else { error.into() }
     })?;
-
-    show(&last);
-
-    let best = best.ok_or_else(|| {
-        CommandError::Failed("every run has diverged; their rows say what to lower".to_owned())
-    })?;
-    match &node.output.out {
-        Some(path) => {
-            best.save_in(env, path)?;
-            sink.on_event(&Event::Saved {
-                file: path.display().to_string(),
-                model: best.hash().to_string(),
-            });
-        }
-        None => note(
-            &mut *sink,
-            Note::about(
-                Topic::Next,
-                "`ffp2p export --out FILE` writes the best model, and --run ID another",
-            ),
-        ),
-    }
+    show(&ended.comparison);
+    best_model::deliver(&sweep.job, ended, &mut *sink)?;
 
     let Some(site) = site else { return Ok(()) };
     let advice = "`ffp2p compare --dashboard` shows it again";

@@ -6,7 +6,7 @@ use std::{
     fmt,
     fs::{self, File},
     io::{self, BufReader, Seek as _, SeekFrom, Write as _},
-    path::Path,
+    path::{Path, PathBuf},
     time::Instant,
 };
 
@@ -15,8 +15,10 @@ use serde_json::json;
 
 use super::DashboardError;
 use crate::{
+    app::view::note_failed_write,
     events::{Event, EventSink, Note, log_file::read_from},
     store::StateDir,
+    text::shown_path,
 };
 
 /// The size limit of the automatic log in a run's folder.
@@ -34,6 +36,8 @@ pub struct Logged {
     /// The folder of runs, until the run is known.
     runs: Option<StateDir>,
     file: Option<File>,
+    /// The file's path, if the user has named it.
+    path: Option<PathBuf>,
     /// Keeps other processes from appending to a run's log.
     _lock: Option<LockedFile>,
     bytes_left: u64,
@@ -53,9 +57,9 @@ impl Logged {
     /// # Errors
     /// If the file cannot be written.
     pub fn to_file(sink: Box<dyn EventSink>, path: &Path) -> Result<Self, DashboardError> {
-        let file = new_log(path)
+        let file = output_file::begin(path)
             .map_err(|source| DashboardError::Log { path: path.to_owned(), source })?;
-        Ok(Self::unbounded(sink, Some(file)))
+        Ok(Self { path: Some(path.to_owned()), ..Self::unbounded(sink, Some(file)) })
     }
 
     /// Fails as [`Logged::to_file`] would, and changes nothing.
@@ -78,6 +82,7 @@ impl Logged {
             before: 0,
             runs: None,
             file,
+            path: None,
             _lock: None,
             bytes_left: u64::MAX,
             name: None,
@@ -107,8 +112,13 @@ impl Logged {
             let at = u128::from(self.before) + self.began.elapsed().as_millis();
             let line = timed(event, at, self.name.as_deref()) + "\n";
             let len = line.len() as u64;
-            if len <= self.bytes_left && file.write_all(line.as_bytes()).is_ok() {
-                self.bytes_left -= len;
+            if len > self.bytes_left {
+                return;
+            }
+            match (file.write_all(line.as_bytes()), &self.path) {
+                (Ok(()), _) => self.bytes_left -= len,
+                (Err(error), Some(path)) => note_failed_write(&shown_path(path), &error),
+                (Err(_), None) => {}
             }
         }
     }
@@ -205,7 +215,7 @@ fn open_for_append(path: &Path) -> io::Result<OpenLog> {
     Ok(OpenLog { file, lock, len, end })
 }
 
-/// Fails as [`new_log`] would.
+/// Fails as [`output_file::begin`] would.
 fn check_new_log(path: &Path) -> io::Result<()> {
     match fs::metadata(path) {
         Ok(file) if file.is_file() && file.len() > 0 => {
@@ -222,12 +232,4 @@ fn check_new_log(path: &Path) -> io::Result<()> {
             Err(_) => output_file::check(path, 0),
         },
     }
-}
-
-/// Creates a log. An existing one is renamed first.
-fn new_log(path: &Path) -> io::Result<File> {
-    if fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() > 0) {
-        atomic_file::rename(path, output_file::backup_name(path)?)?;
-    }
-    File::create(path)
 }
