@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
+#[path = "tidy/docker.rs"]
+mod docker;
 #[path = "tidy/imports.rs"]
 mod imports;
 
