@@ -50,6 +50,8 @@ fn hold(reason: &'static str, wait: impl FnOnce()) -> std::io::Result<()> {
         process::{Command, ExitStatus, Stdio},
     };
 
+    const NO_PASSWORD: &str = "--no-ask-password";
+
     fn run(program: &str, args: &[&str], input: PipeReader) -> io::Result<ExitStatus> {
         Command::new(program)
             .args(args)
@@ -81,10 +83,14 @@ fn hold(reason: &'static str, wait: impl FnOnce()) -> std::io::Result<()> {
         move |args: &[&str]| run("systemd-inhibit", args, reader.try_clone().ok()?).ok()?.code();
     thread::Builder::new().spawn(move || {
         static WARNING: std::sync::Once = std::sync::Once::new();
-        // From systemd 257 on, `block` also stops the user's own suspend. Earlier versions lack `block-weak`.
-        let is_refused = ["--mode=block-weak", "--mode=block"]
-            .into_iter()
-            .all(|mode| exit_code(&["--what=sleep", mode, "--who=ffp2p", &why, "cat"]) == Some(1));
+        let lock = |flags: &[&str]| {
+            exit_code(&[&["--what=sleep"], flags, &["--who=ffp2p", &why, "cat"]].concat())
+        };
+        // From systemd 257 on, `block` also stops the user's own suspend, and the tool would ask for an administrator's
+        // password at the terminal. Earlier versions do neither, and fail on these two flags.
+        let is_recent = || exit_code(&[NO_PASSWORD, "--version"]) == Some(0);
+        let is_refused = lock(&["--mode=block-weak", NO_PASSWORD]) == Some(1)
+            && (is_recent() || lock(&["--mode=block"]) == Some(1));
         // Where systemd does not run, as in a container, its tool cannot even list the locks, and nothing suspends.
         if is_refused && exit_code(&["--list", "--no-pager"]) == Some(0) {
             WARNING.call_once(|| {

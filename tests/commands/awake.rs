@@ -60,11 +60,10 @@ fn every_desktop_is_asked_and_a_kill_releases_its_lock() {
     assert_eq!(next_three(), ["released with 0"; 3]);
 }
 
-#[test]
-fn a_refusal_is_told_without_ssh_too() {
+fn calls_until_the_warning(version: &str) -> String {
     let folder = tempfile::tempdir().unwrap();
     let tool = folder.path().join("systemd-inhibit");
-    fs::write(&tool, "#!/bin/sh\n[ \"$1\" = --list ]\n").unwrap();
+    fs::write(&tool, REFUSING).unwrap();
     fs::set_permissions(&tool, fs::Permissions::from_mode(0o755)).unwrap();
     let run =
         ffp2p(&["train", "--json", "--data=digits:200+50", "--layers=784,16", "--epochs=90000"]);
@@ -75,10 +74,33 @@ fn a_refusal_is_told_without_ssh_too() {
     command.args(["-c", script, "sh"]).arg(run.get_program()).args(run.get_args());
     command.current_dir(&folder).env_remove("SSH_CONNECTION").env("XDG_STATE_HOME", folder.path());
     command.env("PATH", format!("{}:/usr/bin:/bin", folder.path().display()));
+    command.env("VERSION", version);
     let _training = Node::start(command);
     let pipe = fs::File::open(folder.path().join("warnings")).unwrap();
     let (sender, warning) = mpsc::sync_channel(1);
     let mut lines = BufReader::new(pipe).lines().map_while(Result::ok);
     std::thread::spawn(move || sender.send(lines.find(|line| line.contains("ffp2p.rules"))));
     assert!(warning.recv_timeout(Duration::from_secs(60)).unwrap().is_some());
+    fs::read_to_string(folder.path().join("calls")).unwrap()
+}
+
+/// Refuses every lock, and lists its calls. An old one knows neither of the newer flags.
+const REFUSING: &str = r#"#!/bin/sh
+echo "$*" >>calls
+case "$VERSION $*" in
+256*--no-ask-password* | 256*block-weak*) exit 1 ;;
+*--list* | *--version*) exit 0 ;;
+esac
+exit 1
+"#;
+
+#[test]
+fn a_refusal_is_told_and_systemd_never_asks_for_a_password() {
+    let weak = "--what=sleep --mode=block-weak --no-ask-password";
+    let old = vec![weak, "--what=sleep --mode=block"];
+    for (version, expected) in [("257", vec![weak]), ("256", old)] {
+        let calls = calls_until_the_warning(version);
+        let locks = calls.lines().filter_map(|call| Some(call.split_once(" --who")?.0));
+        assert_eq!(Vec::from_iter(locks), expected);
+    }
 }
