@@ -65,6 +65,10 @@ pub fn room() -> Option<u64> {
 
 #[cfg(any(test, target_os = "linux"))]
 fn room_by(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
+    // The kernel frees these parts of a group's usage before it kills. `file` would include the files of a tmpfs.
+    const CACHE: [&str; 3] = ["active_file", "inactive_file", "slab_reclaimable"];
+    const CACHE_V1: [&str; 2] = ["total_active_file", "total_inactive_file"];
+
     let files = ["/proc/meminfo", "/proc/self/status", "/proc/self/limits"];
     let info: String = files.into_iter().filter_map(|file| read(file.as_ref())).collect();
     let number = |name: &str| {
@@ -75,29 +79,41 @@ fn room_by(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
     let groups = read("/proc/self/cgroup".as_ref()).unwrap_or_default();
 
     // The controller has no name in cgroup v2.
-    let cap = |controller: &str, file: &str| {
+    let folders = |controller: &str| {
         let group = groups.lines().find_map(|line| line.split_once(&format!(":{controller}:/")));
-        let caps = Path::new(group.unwrap_or_default().1).ancestors().filter_map(|group| {
-            let path = Path::new("/sys/fs/cgroup").join(controller).join(group).join(file);
-            read(&path)?.trim().parse().ok()
+        let root = Path::new("/sys/fs/cgroup").join(controller);
+        Vec::from_iter(Path::new(group.unwrap_or_default().1).ancestors().map(|it| root.join(it)))
+    };
+    let own = bytes("RssAnon:").unwrap_or(0);
+    // A limit applies to all processes of its group, and to the groups below it.
+    let left_in = |controller: &str, [limit, usage]: [&str; 2], cache: &[&str], least: u64| {
+        let left = folders(controller).into_iter().filter_map(|folder| {
+            let value = |file: &str| read(&folder.join(file))?.trim().parse::<u64>().ok();
+            let limit = value(limit)?;
+            let statistics = read(&folder.join("memory.stat")).unwrap_or_default();
+            let figures = statistics.lines().filter_map(|line| line.split_once(' '));
+            let cached = figures.filter(|(name, _)| cache.contains(name));
+            let cached =
+                cached.filter_map(|(_, bytes)| bytes.parse().ok()).fold(0, u64::saturating_add);
+            let used = value(usage).unwrap_or(0).saturating_sub(cached);
+            Some(limit.saturating_sub(used.max(least)))
         });
-        caps.fold(u64::MAX, u64::min)
+        left.fold(u64::MAX, u64::min)
     };
 
-    let memory =
-        bytes("MemTotal:")?.min(cap("", "memory.max")).min(cap("memory", "memory.limit_in_bytes"));
-    let swap = bytes("SwapTotal:")?.min(cap("", "memory.swap.max"));
-    let both = memory.saturating_add(swap).min(cap("memory", "memory.memsw.limit_in_bytes"));
-    let limits = [
-        (Some(both), "RssAnon:"),
-        (number("Max data size"), "VmData:"),
-        (number("Max address space"), "VmSize:"),
-    ];
+    let memory = (bytes("MemTotal:")?.saturating_sub(own))
+        .min(left_in("", ["memory.max", "memory.current"], &CACHE, own))
+        .min(left_in("memory", ["memory.limit_in_bytes", "memory.usage_in_bytes"], &CACHE_V1, own));
+    let swap =
+        bytes("SwapTotal:")?.min(left_in("", ["memory.swap.max", "memory.swap.current"], &[], 0));
+    let with_swap = ["memory.memsw.limit_in_bytes", "memory.memsw.usage_in_bytes"];
+    let both = memory.saturating_add(swap).min(left_in("memory", with_swap, &CACHE_V1, own));
+    let limits = [(number("Max data size"), "VmData:"), (number("Max address space"), "VmSize:")];
     let left =
         |(limit, used): (Option<u64>, &str)| Some(limit?.saturating_sub(bytes(used).unwrap_or(0)));
     let free =
         bytes("MemAvailable:").map(|free| free.saturating_add(bytes("SwapFree:").unwrap_or(0)));
-    limits.into_iter().filter_map(left).chain(free).min()
+    limits.into_iter().filter_map(left).chain(free).chain([both]).min()
 }
 
 #[cfg(test)]
@@ -125,6 +141,46 @@ mod tests {
             };
             assert_eq!(room_by(&read), Some(left * 1024), "{limit:?}");
         }
+    }
+
+    #[test]
+    fn the_other_processes_of_a_group_count_but_its_file_cache_does_not() {
+        let room = |group: &[(&str, &str)]| {
+            let read = |path: &Path| {
+                let text = match path.to_str()? {
+                    "/proc/meminfo" => "MemTotal: 1000 kB\nSwapTotal: 1000 kB\n",
+                    "/proc/self/cgroup" => "4:memory:/pod/own\n0::/pod/own\n",
+                    _ => {
+                        let path = path.strip_prefix("/sys/fs/cgroup").ok()?;
+                        group.iter().find(|(name, _)| Path::new(name) == path)?.1
+                    }
+                };
+                Some(text.to_owned())
+            };
+            room_by(&read).unwrap()
+        };
+
+        let mut group = vec![
+            ("pod/own/memory.max", "max\n"),
+            ("pod/own/memory.current", "5\n"),
+            ("pod/own/memory.swap.max", "0\n"),
+            ("pod/memory.max", "4000\n"),
+            ("pod/memory.current", "3990\n"),
+        ];
+        assert_eq!(room(&group), 10);
+        group
+            .push(("pod/memory.stat", "file 900\nshmem 600\ninactive_file 200\nactive_file 100\n"));
+        assert_eq!(room(&group), 310);
+        group[2].1 = "50\n";
+        group.push(("pod/own/memory.swap.current", "30\n"));
+        assert_eq!(room(&group), 330);
+
+        let first_version = [
+            ("memory/pod/memory.memsw.limit_in_bytes", "4000\n"),
+            ("memory/pod/memory.memsw.usage_in_bytes", "3990\n"),
+            ("memory/pod/memory.stat", "inactive_file 7\ntotal_inactive_file 200\n"),
+        ];
+        assert_eq!(room(&first_version), 210);
     }
 
     #[test]
