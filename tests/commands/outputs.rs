@@ -21,7 +21,9 @@ struct Desk(Machines);
 impl Desk {
     fn new() -> Self {
         let desk = Self(Machines::on_this_host());
-        let rows = (0..120).map(|row| format!("{},{},{}\n", row * 7 % 31, row * 5 % 17, ["fern", "moss"][row % 2]));
+        let rows = (0..120).map(|row| {
+            format!("{},{},{}\n", row * 7 % 31, row * 5 % 17, ["fern", "moss"][row % 2])
+        });
         desk.put("t.csv", "height,width,label\n".to_owned() + &String::from_iter(rows));
         desk.succeed(&format!("train t.csv {QUICKLY} --out m.safetensors"));
         desk
@@ -70,7 +72,8 @@ impl Desk {
     }
 
     fn backups(&self) -> Vec<String> {
-        let names = self.files().into_keys().map(|path| path.file_name().unwrap().display().to_string());
+        let names =
+            self.files().into_keys().map(|path| path.file_name().unwrap().display().to_string());
         names.filter(|name| name.contains(".old")).collect()
     }
 
@@ -87,7 +90,10 @@ impl Desk {
     fn add_photos(&self) {
         for number in 0..40_u8 {
             let pixels = Vec::from_iter((0..64_u8).map(|at| at.wrapping_mul(number + 1)));
-            self.put(&format!("pets/{}/{number}.png", ["cat", "dog"][usize::from(number % 2)]), grey_png(8, &pixels));
+            self.put(
+                &format!("pets/{}/{number}.png", ["cat", "dog"][usize::from(number % 2)]),
+                grey_png(8, &pixels),
+            );
         }
         self.succeed(&format!("train pets {PHOTOS} --out p.safetensors"));
     }
@@ -99,12 +105,15 @@ fn no_output_replaces_an_input_under_any_of_its_names() {
     symlink("t.csv", desk.at("soft.csv")).unwrap();
     fs::hard_link(desk.at("t.csv"), desk.at("hard.csv")).unwrap();
     for name in ["t.csv", "../desk/./t.csv", "soft.csv", "hard.csv"] {
-        desk.refuse("this would replace", &[
-            format!("eval m.safetensors --data t.csv --worst {name}"),
-            format!("eval m.safetensors --data csv:{name}:label --confusion t.csv"),
-            format!("predict m.safetensors t.csv --out {name}"),
-            format!("train t.csv --log {name}"),
-        ]);
+        desk.refuse(
+            "this would replace",
+            &[
+                format!("eval m.safetensors --data t.csv --worst {name}"),
+                format!("eval m.safetensors --data csv:{name}:label --confusion t.csv"),
+                format!("predict m.safetensors t.csv --out {name}"),
+                format!("train t.csv --log {name}"),
+            ],
+        );
     }
 
     desk.put("spec.toml", "data = \"t.csv\"\n");
@@ -112,29 +121,35 @@ fn no_output_replaces_an_input_under_any_of_its_names() {
     desk.put("t.table", desk.read("t.csv").unwrap());
     symlink("m.safetensors", desk.at("m.png")).unwrap();
     symlink("m.safetensors", desk.at("m.npy")).unwrap();
-    desk.refuse("this would replace", &[
-        "train csv:t.table --out t.table",
-        "train csv:t.table --out t.table --dry-run",
-        "train --spec spec.toml --log t.csv",
-        "train --spec spec.toml --out spec.toml",
-        "train t.csv --init m.safetensors --out m.safetensors",
-        "train t.csv --features m.safetensors --out m.safetensors",
-        "join --data csv:t.table --out t.table",
-        "join --data t.csv --secret=secret --log secret",
-        "up --data t.csv --log t.csv",
-        "sweep t.csv --vary seed=1..2 --log t.csv",
-        "sweep --alone --vary data=t.csv;csv:t.table --out t.table",
-        "export m.safetensors --out ./m.safetensors",
-        "export --secret=secret --out secret",
-        "inspect m.safetensors --weights m.png",
-        "predict m.safetensors t.csv --embeddings m.npy",
-    ]);
-    desk.refuse("this is the file of", &[
-        "train t.csv --out new --log ./new",
-        "export --out new --trained-by new",
-        "eval m.safetensors --data t.csv --worst new.csv --confusion new.csv",
-        "predict m.safetensors t.csv --outputs new.npy --embeddings new.npy",
-    ]);
+    desk.refuse(
+        "this would replace",
+        &[
+            "train csv:t.table --out t.table",
+            "train csv:t.table --out t.table --dry-run",
+            "train --spec spec.toml --log t.csv",
+            "train --spec spec.toml --out spec.toml",
+            "train t.csv --init m.safetensors --out m.safetensors",
+            "train t.csv --features m.safetensors --out m.safetensors",
+            "join --data csv:t.table --out t.table",
+            "join --data t.csv --secret=secret --log secret",
+            "up --data t.csv --log t.csv",
+            "sweep t.csv --vary seed=1..2 --log t.csv",
+            "sweep --alone --vary data=t.csv;csv:t.table --out t.table",
+            "export m.safetensors --out ./m.safetensors",
+            "export --secret=secret --out secret",
+            "inspect m.safetensors --weights m.png",
+            "predict m.safetensors t.csv --embeddings m.npy",
+        ],
+    );
+    desk.refuse(
+        "this is the file of",
+        &[
+            "train t.csv --out new --log ./new",
+            "export --out new --trained-by new",
+            "eval m.safetensors --data t.csv --worst new.csv --confusion new.csv",
+            "predict m.safetensors t.csv --outputs new.npy --embeddings new.npy",
+        ],
+    );
 
     let before = desk.files();
     let mut from_the_shell = desk.command("predict m.safetensors - --out t.csv");
@@ -153,13 +168,16 @@ fn a_folder_of_data_keeps_its_files_and_takes_new_ones() {
     desk.put("held.csv", "height,width,label\n100,1,fern\n101,2,moss\n");
     symlink("../held.csv", desk.at("split/test.csv")).unwrap();
     desk.succeed("projects add plants t.csv");
-    desk.refuse("this would replace a file of", &[
-        "eval m.safetensors --data split --worst split/train.csv",
-        "eval m.safetensors --data split --confusion held.csv",
-        "train split --log split/test.csv",
-        "predict p.safetensors pets/cat/0.png --data pets --why pets/dog/1.png",
-        "projects zip plants own/ffp2p/projects/plants/table.csv",
-    ]);
+    desk.refuse(
+        "this would replace a file of",
+        &[
+            "eval m.safetensors --data split --worst split/train.csv",
+            "eval m.safetensors --data split --confusion held.csv",
+            "train split --log split/test.csv",
+            "predict p.safetensors pets/cat/0.png --data pets --why pets/dog/1.png",
+            "projects zip plants own/ffp2p/projects/plants/table.csv",
+        ],
+    );
 
     desk.put("pets/answers.csv", "from another day");
     for seed in 1..=2 {
@@ -249,14 +267,18 @@ fn a_failed_write_is_an_error_and_a_closed_pipe_is_none() {
     ] {
         let full = File::options().write(true).open(FULL).unwrap();
         let (code, err) = printing_to(desk.command(line), full);
-        assert!(code == 1 && err.contains("standard output: No space left"), "{line}: {code}, {err}");
+        assert!(
+            code == 1 && err.contains("standard output: No space left"),
+            "{line}: {code}, {err}"
+        );
 
         let (_, closed) = std::io::pipe().unwrap();
         let (code, err) = printing_to(desk.command(line), closed);
         assert!(code == 0 && !err.contains("standard output"), "{line}: {code}, {err}");
     }
 
-    let Outcome { code, err, .. } = said(desk.command(&format!("{train} --log {FULL} --out new.onnx")));
+    let Outcome { code, err, .. } =
+        said(desk.command(&format!("{train} --log {FULL} --out new.onnx")));
     assert!(code == 1 && err.contains("/dev/full: No space left"), "{code}, {err}");
     assert!(desk.read("new.onnx").is_some());
 }

@@ -20,8 +20,8 @@ pub(crate) use errors::{
     MESSAGES_VARIABLE, are_messages_events, error_in, is_complaint, remark, report,
 };
 pub(crate) use layout::Counter;
-pub(crate) use printer::Question;
 pub(crate) use output::{StandardOutput, can_ask, failed_write, line, note_failed_write};
+pub(crate) use printer::Question;
 pub use queue::Log;
 pub(crate) use sentences::{sentence, time_spent, trained};
 pub use sinks::{JsonLines, TextView, for_stdout};
