@@ -277,7 +277,7 @@ impl fmt::Display for Finding {
             Self::CopiedIdentity(at) => write!(
                 f,
                 "the machine at {at} has the same identity as this one (by default ~/.local/state/ffp2p/identity). \
-                 Training works, but --allow cannot tell them apart. If a disk was cloned, delete the clone's file; \
+                 Training works, but `ffp2p room` cannot tell them apart. If a disk was cloned, delete the clone's file; \
                  if they also share a home folder, set XDG_STATE_HOME to a local folder on each"
             ),
             Self::Nobody => f.write_str(

@@ -65,7 +65,7 @@ fn a_dry_run_refuses_the_files_and_addresses_that_the_run_refuses() {
          --store=short/below --store=foreign --store=busy --dashboard=nowhere --dashboard={taken}"
     );
     let of_nodes = format!(
-        "--secret=gone --secret=short --secret --allow=gone --allow=short --peer=: --listen=nowhere \
+        "--secret=gone --secret=short --secret --peer=: --listen=nowhere \
          --listen={taken} --swarm=a/b --rendezvous=short --silence=0"
     );
     for flag in of_all.split(' ') {

@@ -77,10 +77,6 @@ fn a_refused_machine_is_told_from_an_absent_one() {
     let _node = machines.join(0, "");
     assert!(machines.finds(1, &[], "").is_empty());
     assert_eq!(machines.finds(1, &[], "correct horse"), ["other-secret"]);
-    let list = machines.place.path().join("list");
-    std::fs::write(&list, "# nobody\n").unwrap();
-    let list = format!("--allow={}", list.display());
-    assert_eq!(machines.finds(1, &[&list], ""), ["not-allowed"]);
     assert_eq!(machines.finds(1, &["--peer=10.77.0.1:4478", "--no-mdns"], ""), ["nobody-there"]);
 }
 

@@ -75,6 +75,9 @@ fn a_demonstration_starts_on_enter_and_gives_way_unless_it_was_asked_for() {
     let kept = said(machines.command(2, &["runs", "--kept"])).out;
     assert!(!kept.contains("digits"), "{kept}");
     let mut asked = machines.join(3, &["--new", "--nice"]);
+    asked.wait("ready");
+    let _other =
+        machines.join(4, &["--data=digits:200+50", "--layers=784,16", "--epochs=90000", "--nice"]);
     asked.wait_for("a note on the other run", says("trains another run"));
 }
 

@@ -131,24 +131,26 @@ fn a_colleagues_newer_model_does_not_pass_for_ones_own() {
 
 #[test]
 #[ignore = "long: run by .ci/run"]
-fn a_restarted_helper_gives_a_restricted_model_only_to_the_listed_machines() {
+fn a_restarted_helper_gives_the_model_only_to_its_room() {
     let machines = Machines::on_this_host();
-    let id = |number| {
-        ffp2p_net::Machine::open(&machines.folder(&format!("home-{number}")).join("ffp2p/identity"))
-            .unwrap()
-            .id()
+    let in_another_room = |mut command: std::process::Command| {
+        command.env("FFP2P_SECRET", "another room");
+        command
     };
-    let list = machines.folder("files").join("list");
-    fs::write(&list, format!("{}\n{}\n", id(OWNER), id(HELPER))).unwrap();
-    let flags = [&table(&machines, "patients", 100)[..], &format!("--allow={}", list.display())];
-    let _refused = waiting_helper(&machines, OTHER, &[]);
+    let flags = [&table(&machines, "patients", 100)[..]];
     let (helper, _, model) = overnight(&machines, &flags);
-    refused_export(&machines, OTHER, &["--run=patients"]);
+    drop(helper);
+
+    // The helper's machine has moved to another room, whose members must not get the model either.
+    let mut helper = Node::start(in_another_room(machines.join_command(HELPER, &["--wait"])));
+    helper.wait_for("its wait", says("waiting until somebody trains"));
+    let out = format!("--out={}/stolen.safetensors", machines.folder("models").display());
+    let stolen =
+        said(in_another_room(machines.command(OTHER, &["export", "--run=patients", &out])));
+    assert_eq!(stolen.code, 3, "{stolen:?}");
     drop(helper);
     let _helper = waiting_helper(&machines, HELPER, &[]);
     assert_eq!(machines.export(OWNER, &[]).wait("saved")["model"], model);
-    refused_export(&machines, OTHER, &["--run=patients"]);
-    assert!(has_data(&machines, HELPER) && !has_data(&machines, OTHER));
     let mut again = machines.join(OWNER, &flags);
     again.wait_for("the helper's model", says("pc1 has finished run patients"));
     assert_eq!(again.wait("done")["model"], model);

@@ -122,47 +122,33 @@ fn twelve_runs_outlast_a_liar_a_kill_and_their_first_machine() {
 
 #[test]
 #[ignore = "long: run by .ci/run"]
-fn a_sweep_obeys_its_secret_its_allow_list_and_stop() {
+fn a_sweep_obeys_its_secret_and_stop() {
     let machines = Machines::on_this_host();
     let locked = |mut command: Command| {
         command.env("FFP2P_SECRET", "correct horse");
         command
     };
-    let id = |number| {
-        let report = said(machines.command(number, &["doctor", "--json"])).out;
-        serde_json::from_str::<Value>(&report).unwrap()["machine"].as_str().unwrap().to_owned()
-    };
-    let list = machines.folder("files").join("list");
-    fs::write(&list, [OWNER, 1, 3].map(id).join("\n")).unwrap();
-    let allow = format!("--allow={}", list.display());
     let data = files_of(&machines.folder("files"), 200);
-    let words = [
-        &data[..],
-        "--layers=784,16",
-        "--branches=1",
-        "--epochs=90000",
-        "--vary=seed=1..4",
-        &allow,
-    ];
+    let words =
+        [&data[..], "--layers=784,16", "--branches=1", "--epochs=90000", "--vary=seed=1..4"];
 
     let mut owner = Node::start_paused(locked(sweep_command(&machines, &words)));
     let mut helper = Node::start(locked(helper_command(&machines, 1)));
-    let _unlisted = Node::start(locked(helper_command(&machines, 2)));
     let _without_secret = Node::start(helper_command(&machines, 3));
     owner.wait_for("the helper's run", is_on("training", 1));
     owner.signal("-KILL");
     helper.signal("-USR1");
 
-    let compare = |number| said(locked(machines.command(number, &["compare", "--json"])));
-    let [listed, unlisted] = [3, 2].map(compare);
+    let compare = || machines.command(3, &["compare", "--json"]);
+    let [member, stranger] = [locked(compare()), compare()].map(said);
     assert!(
-        listed.code == 0 && unlisted.code != 0 && unlisted.out.is_empty(),
-        "{listed:?}, {unlisted:?}"
+        member.code == 0 && stranger.code != 0 && stranger.out.is_empty(),
+        "{member:?}, {stranger:?}"
     );
-    for number in [2, 3] {
-        assert!(!machines.folder(&format!("home-{number}")).join("ffp2p/sweeps").exists());
-    }
-    let unlocked = said(sweep_command(&machines, &words));
+    assert!(!machines.folder("home-3").join("ffp2p/sweeps").exists());
+    let mut unlocked = sweep_command(&machines, &words);
+    unlocked.env_remove("FFP2P_SECRET");
+    let unlocked = said(unlocked);
     assert!(unlocked.code == 2 && unlocked.err.contains("--secret"), "{unlocked:?}");
 
     let stop = said(locked(machines.command(OWNER, &["stop"])));
