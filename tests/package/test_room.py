@@ -131,7 +131,8 @@ def test_a_pickle_with_an_allow_list_answers_but_does_not_share():
     stored = pickle.dumps(ffp2p.Classifier(**SETTINGS).fit(X, y).set_params(share=True, allow="ours.txt", **network()))
     model = pickle.loads(stored)
     assert len(model.predict(X)) == len(X)
-    for call in (lambda: model.fit(X, y), lambda: model.sweep(X, y, seed=[1]), lambda: model.predict(X, share_texts=True)):
+    calls = [lambda: model.fit(X, y), lambda: model.sweep(X, y, seed=[1]), lambda: model.predict(X, share_texts=True)]
+    for call in calls:
         with pytest.raises(ffp2p.SettingsError, match="room remove"):
             call()
     assert model.set_params(allow=None).fit(X, y).model_hash_ == pickle.loads(stored).model_hash_
