@@ -158,7 +158,10 @@ await main(async () => {
   check(await guest.goto('http://127.0.0.1:4480/').then(() => false, () => true), 'guests are served only where --listen says');
 
   const named = await browser.newPage();
-  await named.goto(link);
+  await named.goto(link.split('#')[0]);
+  await named.locator('#name').fill('Table 1');
+  await named.keyboard.press('Enter');
+  await shows(named, 'about', 'as Table 1', 'a link works without its fragment too');
   const shades = await reduceStripes(named, false);
   check(Math.max(...shades) - Math.min(...shades) < 110, `fine stripes become grey: ${Math.min(...shades)} to ${Math.max(...shades)}`);
   check((await reduceStripes(named, true)).includes('fingerprinting'), 'and a scrambled canvas is refused');
