@@ -23,7 +23,6 @@ use super::{
     peers::{
         bundles::Bundles,
         other_runs::{Answer, OtherRuns},
-        own_request::OwnRequest,
     },
     persistence::Persistence,
     quick_fit::{self, Fitter},
@@ -52,8 +51,6 @@ pub(super) struct Shell {
     pub(super) fitter: Fitter,
     pub(super) persistence: Persistence,
     pub(super) other_runs: OtherRuns,
-    /// `None` on a helper.
-    pub(super) own_request: Option<OwnRequest>,
     pub(super) reporter: Reporter,
     pub(super) fetches: Arc<FetchLog>,
     pub(super) arrival: Weak<Arrival>,

@@ -71,16 +71,20 @@ fn overnight(machines: &Machines, name: &str) -> (Node, Value) {
 fn jobs_run_in_the_order_of_their_start_and_any_member_stops_them() {
     let machines = Machines::on_this_host();
     pause(&machines, &[LAPTOP, HELPER]);
-    let [(ants, ants_id), (mut bees, bees_id), (cats, cats_id)] =
-        ["ants", "bees", "cats"].map(|name| {
-            let mut node = start(&machines, LAPTOP, name, &[ENDLESS]);
-            let run = node.wait("ready")["run"].clone();
-            (node, run)
-        });
+    let begin = |name| {
+        let mut node = start(&machines, LAPTOP, name, &[ENDLESS]);
+        let run = node.wait("ready")["run"].clone();
+        (node, run)
+    };
+    let (ants, ants_id) = begin("ants");
     let mut helper = start_helper(&machines);
     assert_eq!(helper.wait("ready")["run"], ants_id);
+    let [(mut bees, bees_id), (cats, cats_id)] = ["bees", "cats"].map(begin);
     bees.wait_for("its reason", says("waits for run ants"));
     assert_eq!(waits(&machines), ["bees pc0 ants", "cats pc0 bees"]);
+
+    let status = events(&said(machines.command(COLLEAGUE, &["status", "--json"])).out).remove(0);
+    assert_eq!(status["run"], ants_id);
 
     let stop = |words: &[&str]| said(machines.command(COLLEAGUE, &[&["stop"], words].concat()));
     let guess = stop(&[]);
@@ -173,7 +177,7 @@ fn a_helper_declines_a_job_that_would_cost_an_unfetched_model() {
     pause(&machines, &[LAPTOP, HELPER, COLLEAGUE]);
     let mut helper = machines.join(HELPER, &["--wait", "--helper-space=1"]);
     // One such run fits into a megabyte, but not beside the model of another.
-    let job = ["--data=digits:200+50", "--layers=784,26", "--epochs=1"];
+    let job = ["--data=digits:200+50", "--layers=784,60", "--epochs=1"];
     let laptop = machines.join(LAPTOP, &job);
     helper.wait("ready");
     drop(laptop);
@@ -201,4 +205,17 @@ fn the_data_of_a_complete_run_go_when_the_helper_ends_or_else_when_it_starts_aga
         assert!(!has_data(&machines));
         assert_eq!(machines.export(LAPTOP, &[]).wait("saved")["model"], model);
     }
+}
+
+#[test]
+fn a_guest_that_has_named_the_run_keeps_none_of_its_data() {
+    let machines = Machines::on_this_host();
+    pause(&machines, &[LAPTOP]);
+    let mut laptop = start(&machines, LAPTOP, "staff", &[]);
+    laptop.wait("ready");
+    let mut guest = machines.join(HELPER, &["--run=staff", "--exit-when-done"]);
+    guest.wait("fetching");
+    guest.wait("done");
+    assert_eq!(guest.end(), 0);
+    assert!(!has_data(&machines));
 }

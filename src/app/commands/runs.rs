@@ -168,35 +168,7 @@ fn list_live(args: &RunsArgs) -> Result<(Vec<RunRow>, Vec<QueuedJob>), CommandEr
     }
 
     let is_table = layout::is_wanted(args.json, args.verbose);
-    let mut rows = Vec::new();
-    for (job, listed) in in_order(&jobs, &runs, &preparing) {
-        let is_waiting = job.is_some_and(|job| job.reason.is_some());
-        let row = match listed {
-            Listed::Run(run)
-                if is_table && run.spec.as_ref().is_ok_and(Spec::is_trainable_here) =>
-            {
-                Some(RunRow::from_live(run))
-            }
-            Listed::Preparation(job) if is_table => Some(RunRow::from_preparation(job)),
-            Listed::Postponed => job.filter(|_| is_table).map(postponed_row),
-            Listed::Run(run) => {
-                line(&if args.json { run.as_json() } else { run.in_words() });
-                None
-            }
-            Listed::Preparation(job) => {
-                line(&if args.json { job.as_json() } else { job.in_words() });
-                None
-            }
-        };
-        rows.extend(
-            row.map(|row| if is_waiting { RunRow { state: "waiting", ..row } } else { row }),
-        );
-        if let Some(job) = job.filter(|_| !is_table)
-            && let Some(text) = wait_in_words(job)
-        {
-            line(&if args.json { Report::Queued(job.clone()).to_json() } else { text });
-        }
-    }
+    let mut rows = list_jobs(in_order(&jobs, &runs, &preparing), args);
     rows.extend(solo.iter().map(RunRow::from_solo));
     if !is_table {
         for job in &solo {
@@ -228,6 +200,41 @@ fn list_live(args: &RunsArgs) -> Result<(Vec<RunRow>, Vec<QueuedJob>), CommandEr
         });
     }
     Ok((rows, jobs))
+}
+
+/// Returns their rows for the table of a terminal, or else prints them.
+fn list_jobs(jobs: Vec<(Option<&QueuedJob>, Listed<'_>)>, args: &RunsArgs) -> Vec<RunRow> {
+    let is_table = layout::is_wanted(args.json, args.verbose);
+    let mut rows = Vec::new();
+    for (job, listed) in jobs {
+        let is_waiting = job.is_some_and(|job| job.reason.is_some());
+        let row = match listed {
+            Listed::Run(run)
+                if is_table && run.spec.as_ref().is_ok_and(Spec::is_trainable_here) =>
+            {
+                Some(RunRow::from_live(run))
+            }
+            Listed::Preparation(job) if is_table => Some(RunRow::from_preparation(job)),
+            Listed::Postponed => job.filter(|_| is_table).map(postponed_row),
+            Listed::Run(run) => {
+                line(&if args.json { run.as_json() } else { run.in_words() });
+                None
+            }
+            Listed::Preparation(job) => {
+                line(&if args.json { job.as_json() } else { job.in_words() });
+                None
+            }
+        };
+        rows.extend(
+            row.map(|row| if is_waiting { RunRow { state: "waiting", ..row } } else { row }),
+        );
+        if let Some(job) = job.filter(|_| !is_table)
+            && let Some(text) = wait_in_words(job)
+        {
+            line(&if args.json { Report::Queued(job.clone()).to_json() } else { text });
+        }
+    }
+    rows
 }
 
 /// The row of a job that no machine is in.

@@ -79,6 +79,8 @@ pub(crate) struct NodeFacts<'a> {
     /// Whether other machines need `--secret`.
     pub(crate) has_secret: bool,
     pub(crate) on_disk: bool,
+    /// Whether the data set is another machine's, and so will be deleted here.
+    pub(crate) borrows_data: bool,
     pub(crate) exit_when_done: bool,
     pub(crate) helps_all_day: bool,
 }

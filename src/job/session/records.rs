@@ -45,6 +45,7 @@ impl<F: Frontend> Session<F> {
             access: Some(self.network.access_digest().to_string()),
             has_helped: self.is_helper(),
             is_disposable: self.is_helper(),
+            has_borrowed_data: self.given.data.is_none(),
             ..Entry::new(spec, self.role, self.scope())
         }
     }
@@ -63,7 +64,13 @@ impl<F: Frontend> Session<F> {
             && let Some(run) = selected.inputs.run()
         {
             let command = entry_for(&self.given, run, self.scope()).command;
-            Entry { role: Role::Asked, command, is_disposable: false, ..entry }
+            Entry {
+                role: Role::Asked,
+                command,
+                is_disposable: false,
+                has_borrowed_data: false,
+                ..entry
+            }
         } else {
             entry
         }
@@ -76,7 +83,7 @@ impl<F: Frontend> Session<F> {
         sink: &mut dyn EventSink,
     ) -> Result<(), F::Error> {
         let spec = found.spec()?;
-        if self.role == Role::Asked || found.is_demonstration() {
+        if found.is_demonstration() {
             return Ok(());
         }
 

@@ -120,6 +120,7 @@ impl<F: Frontend> Session<F> {
             access: Some(self.network.access_digest().to_string()),
             has_helped: is_helper,
             is_disposable: is_helper,
+            has_borrowed_data: self.given.data.is_none(),
             ..plan.entry(self.role, self.scope())
         }
     }

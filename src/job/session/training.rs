@@ -68,6 +68,7 @@ impl<F: Frontend> Session<F> {
             has_moved: self.moves > 0,
             has_secret: self.network.room.is_given(),
             on_disk: disk.is_some(),
+            borrows_data: entry.borrows_data(),
             exit_when_done,
             helps_all_day: self.helps_all_day,
         };

@@ -26,6 +26,7 @@ use super::{
             Departure, Dismissal, Finished, Fits, JOIN_WINDOW, Joiners, NodeStatus, OwnState,
         },
         other_runs::{Answer, Reaction},
+        own_request::OwnRequest,
     },
     reporting::is_alone,
     shell::Shell,
@@ -93,6 +94,8 @@ pub struct Node {
     finished: bool,
     /// The runs that the node may move to.
     fits: Option<Fits>,
+    /// `None` on a helper.
+    own_request: Option<OwnRequest>,
     own_state: watch::Sender<OwnState>,
     /// Keeps the machine awake until the run is complete.
     working: Option<Working>,
@@ -228,10 +231,8 @@ impl Node {
         let is_durable = self.shell.store.is_durable();
         self.own_state.send_modify(|state| *state = OwnState { standing, is_durable, ..*state });
 
-        let Shell { own_request: Some(request), completion, out, reporter, .. } = &mut self.shell
-        else {
-            return;
-        };
+        let Some(request) = &mut self.own_request else { return };
+        let Shell { completion, out, reporter, .. } = &mut self.shell;
         if completion.model().is_some() {
             let is_written = out.is_some() || completion.is_about_to_end();
             request.complete(is_durable || (is_written && completion.unsaved().is_none()));

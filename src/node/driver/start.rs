@@ -113,7 +113,6 @@ impl Node {
         let Settings { threads, nice, name, config, out, disk, durability } = settings;
         let spec = inputs.spec().clone();
         let plan = spec.run_plan();
-
         let about = describe(&inputs, is_demonstration);
         let info = run_info(&spec, &network, name, Some(about.clone()));
         let capacity = Capacity::new(info.id);
@@ -157,15 +156,15 @@ impl Node {
             threads,
             nice,
         });
+        let takes_helpers = !plan.is_private() && !is_demonstration;
+        let own_request =
+            (!is_helper).then(|| OwnRequest::new(env, &net, id, machine, takes_helpers));
         let job_share = JobShare::new(net.clone(), sink.gauge());
         let shell = Shell {
             bundles: Bundles::default(),
             fitter: Fitter::new(Arc::clone(&context), &mut state),
             completion: Completion::new(context, random_starts, out.clone(), durability, exits),
             other_runs,
-            own_request: (!is_helper).then(|| {
-                OwnRequest::new(env, &net, id, machine, !plan.is_private() && !is_demonstration)
-            }),
             reporter: Reporter::new(sink, spec.clone(), net.id(), name),
             spec,
             out,
@@ -179,7 +178,9 @@ impl Node {
             rescued: None,
         };
         let channels = Channels { events, answers, store_events };
-        let node = Self::from_parts(state, shell, joiners, capacity, seating, job_share, channels);
+        let mut node =
+            Self::from_parts(state, shell, joiners, capacity, seating, job_share, channels);
+        node.own_request = own_request;
         Ok((node, restored))
     }
 
@@ -209,6 +210,7 @@ impl Node {
             finished: false,
             siblings,
             fits: None,
+            own_request: None,
             own_state: watch::Sender::default(),
             working: Some(Working::new()),
             departure: None,

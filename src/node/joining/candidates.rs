@@ -5,6 +5,7 @@ use std::{ops::RangeInclusive, time::Duration};
 use ffp2p_net::Config;
 use ffp2p_proto::{
     Hash,
+    queue::Claim,
     selection::{Facts, Liveness, Selection, select, select_without_guessing},
 };
 
@@ -95,6 +96,10 @@ impl Candidate {
     pub(crate) fn in_words(&self, since: Duration) -> String {
         let seconds = *self.facts.age_ms.end() as f64 / 1e3 + since.as_secs_f64();
         format!("{}, started {} ago", self.label(), duration(seconds))
+    }
+
+    fn claim(&self) -> Claim<'_> {
+        Claim { requests: &self.facts.requests, is_attended: self.facts.is_attended }
     }
 
     fn is_meant(&self, asked: Option<&str>) -> bool {
@@ -299,6 +304,17 @@ impl<'a> Candidates<'a> {
 
     pub(crate) fn retain(&mut self, keep: impl FnMut(&Candidate) -> bool) {
         self.all.retain(keep);
+    }
+
+    /// Drops the jobs of other machines that have to wait for one of the rest.
+    pub(crate) fn drop_queued(&mut self) {
+        let all = self.all.clone();
+        self.retain(|run| {
+            run.is_own()
+                || !all
+                    .iter()
+                    .any(|first| first.is_working() && run.claim().is_behind(first.claim()))
+        });
     }
 
     /// Keeps the runs with this name or id prefix.

@@ -118,6 +118,9 @@ impl Discovery {
         all.retain(|run| !run.facts.requests.is_stopped());
         if all.iter().any(|run| run.is_working() && !run.facts.is_demonstration) {
             all.retain(Candidate::is_working);
+            if asked.is_none() {
+                all.drop_queued();
+            }
         }
 
         let Some(Candidate { live, preparation, .. }) = all.select(asked)? else { return Ok(None) };

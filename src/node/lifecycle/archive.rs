@@ -4,13 +4,7 @@
 //!
 //! Rule: a model is offered only while its run is followed, and not once that is stopped or removed.
 
-use std::{
-    collections::BTreeMap,
-    fs::File,
-    io::{Read as _, Seek as _, SeekFrom},
-    path::PathBuf,
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use ffp2p_net::{ArchiveSource, BlobSource, index_of};
@@ -19,6 +13,7 @@ use parking_lot::Mutex;
 
 use super::{
     bookkeeper::Bookkeeper,
+    content::Content,
     offers::{LISTING, MAX_LISTED, Manifest, PastRun, refusal_of},
 };
 use crate::{
@@ -44,29 +39,6 @@ const MAX_TEMPORARY_BYTES: u64 = 512 << 20;
 
 /// A longer record of who trained what would not fit one answer.
 const MAX_SPANS: usize = 4000;
-
-/// A file that is served.
-#[derive(Debug)]
-pub(in crate::node) enum Content {
-    Stored(PathBuf),
-    Temporary(Spool),
-}
-
-impl Content {
-    pub(in crate::node) fn part(&mut self, offset: u64, len: u32) -> Option<Bytes> {
-        match self {
-            Self::Temporary(spool) => spool.part(offset, len),
-            Self::Stored(path) => {
-                let mut file = File::open(path).ok()?;
-                let mut bytes = vec![0; len as usize];
-                file.seek(SeekFrom::Start(offset))
-                    .and_then(|_| file.read_exact(&mut bytes))
-                    .ok()?;
-                Some(bytes.into())
-            }
-        }
-    }
-}
 
 #[derive(Debug)]
 struct Archived {

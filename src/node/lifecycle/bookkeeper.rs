@@ -133,7 +133,7 @@ impl Bookkeeper {
         self.sync();
         // A process that is killed records no progress.
         for entry in self.catalogue.read().runs() {
-            let has_data = entry.is_disposable && !entry.data.is_empty();
+            let has_data = entry.borrows_data() && !entry.data.is_empty();
             if has_data && entry.percent < 100 && entry.is_finished(&self.catalogue.state()) {
                 self.catalogue.amend(entry, |entry| entry.percent = 100);
             }

@@ -19,10 +19,11 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     archive::Archive,
+    leftovers::MAX_RESUMED_AGE_MS,
     lookout::{Lookout, TICK},
     sightings::{
-        Holdings, MAX_RESUMED_AGE_MS, empty_sighting, has_data, interrupted_runs, is_corrected,
-        measure_offer, preparation_sighting, run_sighting, useful_workers,
+        Holdings, empty_sighting, has_data, interrupted_runs, is_corrected, measure_offer,
+        preparation_sighting, run_sighting, useful_workers,
     },
     wait_in_words,
 };
@@ -50,6 +51,9 @@ use crate::{
 
 /// Loading that takes less is not watched.
 const QUICK_LOAD: Duration = Duration::from_secs(2);
+
+/// The first job to answer may not be the first in the order, so a machine waits this long for the others.
+const ANSWER_PATIENCE: Duration = Duration::from_secs(4);
 
 /// A helper gets this long to notice that there are no more photos, and to say what it has done.
 const FEATURES_GRACE: Duration = Duration::from_secs(1);
@@ -308,12 +312,16 @@ impl Follower {
         let lookout = self.look_out(visitor).await?;
         let mut notes = WaitReporter::default();
         let mut has_named_lock = false;
+        let began = Instant::now();
         let gauge = sink.gauge();
         loop {
             lookout.set_standby(self.lifecycle.standby());
             self.show_expected(&gauge);
             notes.update(sink, self.wait_in_words(visitor));
             sleep(TICK).await;
+            if began.elapsed() < ANSWER_PATIENCE && lookout.lacks_an_answer() {
+                continue;
+            }
             self.observe(Some(&lookout), OwnState::default());
             if let Phase::ComputingFeatures(_) = self.lifecycle.phase() {
                 notes.update(sink, self.wait_in_words(visitor));

@@ -55,13 +55,14 @@ impl Job {
 
     fn from_run(env: &Env, lookout: &Lookout, run: &FoundRun) -> Self {
         let job = Self::new(env, lookout, run.id);
+        // The members of a sweep stay connected to it while they work elsewhere.
+        let is_deserted = run.sweep.is_some() && run.workers() <= u16::from(run.is_attended);
         Self {
             run: Some(run.run_id()),
             name: run.name(),
             percent: run.percent().unwrap_or(0),
             is_attended: run.is_attended,
-            // The members of a sweep stay connected to it while they work elsewhere.
-            has_helpers: job.has_helpers && run.workers() > u16::from(run.is_attended),
+            has_helpers: job.has_helpers && !is_deserted,
             takes_helpers: run.takes_helpers(),
             ..job
         }

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ffp2p_proto::Hash;
 
-use super::sightings::MAX_RESUMED_AGE_MS;
 use crate::{
     env::Env,
     node::sweep::Saved,
@@ -15,6 +14,9 @@ use crate::{
         helped::HelpedRuns,
     },
 };
+
+/// The limit covers a long weekend. An older run was probably finished without this machine.
+pub(crate) const MAX_RESUMED_AGE_MS: u64 = 4 * 24 * 3_600_000;
 
 /// A user often starts another run on the same data soon after, which then need not be fetched again.
 const GRACE_MS: u64 = 3_600_000;
@@ -42,7 +44,7 @@ pub(super) enum Occasion {
 
 #[derive(Debug)]
 pub(super) struct Leftovers {
-    /// Only a helper knows which job it is in, so no other process deletes the data of an unfinished one.
+    /// Only a helper knows which job it is in, so other processes leave unfinished ones alone while they run.
     is_helper: bool,
     /// The job that this machine works on, or waits for.
     present: Option<Hash>,
@@ -60,7 +62,8 @@ impl Leftovers {
     }
 
     fn is_due(&mut self, job: Hash, need: Need, occasion: Occasion, now_ms: u64) -> bool {
-        if need == Need::Training || (need == Need::GivenUp && !self.is_helper) {
+        let may_be_present = !self.is_helper && occasion == Occasion::Routine;
+        if need == Need::Training || (need == Need::GivenUp && may_be_present) {
             self.unneeded_since.remove(&job);
             return false;
         }
@@ -97,7 +100,7 @@ impl Leftovers {
         let mut due = Vec::new();
         let mut kept = Vec::new();
         for entry in index.runs().filter(|entry| !entry.data.is_empty()) {
-            let need = if !entry.is_disposable {
+            let need = if !entry.borrows_data() {
                 Need::Training
             } else if occasion == Occasion::LeftRoom {
                 Need::Stopped
@@ -186,6 +189,12 @@ mod tests {
         assert!(!helper.is_due(JOB, GivenUp, Routine, 3 * GRACE_MS));
         assert!(helper.is_due(JOB, GivenUp, StartOrExit, 3 * GRACE_MS));
         assert!(helper.is_due(JOB, Stopped, Routine, 3 * GRACE_MS));
-        assert!(!Leftovers::new(false).is_due(JOB, GivenUp, StartOrExit, 0));
+
+        let mut guest = Leftovers::new(false);
+        assert!(
+            !guest.is_due(JOB, GivenUp, Routine, 0)
+                && !guest.is_due(JOB, GivenUp, Routine, GRACE_MS)
+        );
+        assert!(guest.is_due(JOB, GivenUp, StartOrExit, GRACE_MS));
     }
 }

@@ -158,6 +158,13 @@ impl Lookout {
         self.room.as_ref().is_some_and(|room| !room.has_members())
     }
 
+    /// Whether a peer is in a run that nobody has described yet.
+    pub(super) fn lacks_an_answer(&self) -> bool {
+        let seen = self.seen.lock();
+        let mut runs = seen.endpoints.iter().flat_map(|peer| &peer.runs);
+        runs.any(|run| seen.answers.values().all(|(found, _)| found.run != *run))
+    }
+
     fn has_answer(&self) -> bool {
         !self.seen.lock().answers.is_empty()
     }

@@ -2,6 +2,7 @@
 
 pub(crate) mod archive;
 pub(crate) mod bookkeeper;
+pub(super) mod content;
 pub(crate) mod export_query;
 pub(crate) mod exporting;
 pub(crate) mod follower;
@@ -19,7 +20,7 @@ pub(crate) mod waiting;
 use ffp2p_net::Config;
 use ffp2p_proto::phases::Phase;
 
-pub(crate) use sightings::MAX_RESUMED_AGE_MS;
+pub(crate) use leftovers::MAX_RESUMED_AGE_MS;
 
 use super::{description::preparation::Preparation, joining::discovery::Discovery};
 use crate::env::Env;

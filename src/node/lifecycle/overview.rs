@@ -68,24 +68,14 @@ pub(crate) async fn overview(
     all.add_recorded();
     all.narrow(asked);
 
-    let latest = all.iter().filter_map(|run| run.facts.asked).max();
-    let mut others: Vec<Candidate> = all
-        .iter()
-        .filter(|run| {
-            let is_news = run.past.is_some()
-                || run.stopped_at().is_some()
-                || (run.is_own() && run.facts.asked == latest);
-            !is_live(run) && is_news
-        })
-        .cloned()
-        .collect();
-    others.sort_by_key(|run| *run.facts.age_ms.start());
-    others.truncate(MAX_PAST);
-
+    let mut others = latest_past_runs(&all);
     all.retain(is_live);
     others.splice(..0, all.iter().cloned());
     if all.iter().any(|run| run.is_working() && !run.facts.is_demonstration) {
         all.retain(|run| run.is_working() || run.is_own());
+        if asked.is_none() {
+            all.drop_queued();
+        }
     }
     let chosen = all.select(asked);
     let declined = match &chosen {
@@ -133,6 +123,24 @@ pub(crate) async fn overview(
     let stopped = others.iter().filter(|run| run.stopped_at().is_some());
     let stopped_runs = stopped.filter_map(|run| Some(run.run?.to_string())).collect();
     Ok(Overview { subject, idle_helpers, declined, stopped_runs, jobs, lines })
+}
+
+/// The latest runs that no machine is in, and that the user may be looking for.
+fn latest_past_runs(all: &Candidates<'_>) -> Vec<Candidate> {
+    let latest = all.iter().filter_map(|run| run.facts.asked).max();
+    let mut others: Vec<Candidate> = all
+        .iter()
+        .filter(|run| {
+            let is_news = run.past.is_some()
+                || run.stopped_at().is_some()
+                || (run.is_own() && run.facts.asked == latest);
+            !is_live(run) && is_news
+        })
+        .cloned()
+        .collect();
+    others.sort_by_key(|run| *run.facts.age_ms.start());
+    others.truncate(MAX_PAST);
+    others
 }
 
 fn is_live(run: &Candidate) -> bool {

@@ -9,7 +9,7 @@ use ffp2p_proto::{
     seats::{Crowd, Offer, Seats},
 };
 
-use super::bookkeeper::Bookkeeper;
+use super::{bookkeeper::Bookkeeper, leftovers::MAX_RESUMED_AGE_MS};
 use crate::{
     cache::sets::Cache,
     data::Source,
@@ -30,9 +30,6 @@ use crate::{
     system::{now_ms, pool::Pool, private_seed},
     train::sim::useful_machines,
 };
-
-/// The limit covers a long weekend. An older run was probably finished without this machine.
-pub(crate) const MAX_RESUMED_AGE_MS: u64 = 4 * 24 * 3_600_000;
 
 /// The unfinished runs that a helper can resume by itself, the latest first.
 pub(super) fn interrupted_runs(env: &Env, books: &Bookkeeper, scope: &Scope) -> Vec<FoundRun> {

@@ -25,7 +25,7 @@ use crate::{
         owned_files::{self, OwnedFiles},
     },
     env::Env,
-    node::{lifecycle::archive::Content, sharing::Spool},
+    node::{lifecycle::content::Content, sharing::Spool},
     store::{
         Audience, Disk, Origin, StateDir, StoreError, StoreUser,
         kept::catalogue::{Catalogue, Entry, Role, Scope},

@@ -1,6 +1,6 @@
 //! Bounds what a helper keeps of other people's runs: stores, data sets and the models that came with them.
 //!
-//! Rule: only what a disposable or removed entry names is deleted, and never what another run needs. A finished
+//! Rule: only what a disposable or removed entry names, or a borrowed data set, is deleted, and never what another run needs. A finished
 //! model stays until the machine that asked for it has it, or has withdrawn it.
 
 use std::{
@@ -14,7 +14,6 @@ use crate::{
         Cache,
         models::{model_path, remove_if_ours},
         owned_files::{self, OwnedFiles},
-        seen,
     },
     env::Env,
     store::{
@@ -105,10 +104,9 @@ impl HelpedRuns {
         removed
     }
 
-    /// Deletes a fetched data set or its unfinished download, and the record of its samples. Returns whether it is gone.
+    /// Deletes a fetched data set or its unfinished download. Returns whether it is gone.
     pub(crate) fn erase_set(&self, id: &str) -> bool {
         let Some(set) = self.data(id) else { return true };
-        seen::forget(&self.env, id);
         let deleted = set.delete();
         let is_gone = deleted.is_ok();
         log_failure(deleted);
@@ -118,7 +116,7 @@ impl HelpedRuns {
     /// Deletes what the cache holds for this run alone. The user's own data sets and initial models stay.
     pub(crate) fn erase_inputs(&self, entry: &Entry) {
         let index = self.catalogue.read();
-        if entry.is_disposable && others(&index, entry).all(|other| other.data != entry.data) {
+        if entry.borrows_data() && others(&index, entry).all(|other| other.data != entry.data) {
             self.erase_set(&entry.data);
         }
         let needed: Vec<_> =

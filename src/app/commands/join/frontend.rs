@@ -68,7 +68,7 @@ impl Frontend for Terminal {
         let NodeFacts { selected, given, on_disk, .. } = node;
         let spec = selected.inputs.spec();
         let mut notes = RunNotes::new(sink, output);
-        notes.cached_data(spec);
+        notes.cached_data(spec, node.borrows_data);
         if let Some(run) = selected.inputs.run() {
             notes.explain_score(run);
             notes.watch_private_data(spec);

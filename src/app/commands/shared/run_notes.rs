@@ -182,7 +182,7 @@ impl RunNotes {
     }
 
     /// Mentions at the end that the fetched data set remains on disk.
-    pub(crate) fn cached_data(&mut self, spec: &Spec) {
+    pub(crate) fn cached_data(&mut self, spec: &Spec, is_borrowed: bool) {
         let sets = Cache::of_user().map(|cache| cache.list()).unwrap_or_default();
         let id = spec.data.replacen(':', "-", 1);
         let kind = if spec.form.is_fine_tuning() { "downscaled" } else { "fetched" };
@@ -190,8 +190,9 @@ impl RunNotes {
             let size = megabytes(set.bytes);
             let folder = shown_path(&set.folder);
             let name = &set.name;
+            let end = if is_borrowed { " for an hour, or until this command ends" } else { "" };
             self.last.push(routine(format!(
-                "the {kind} data set ({size}) stays in {folder}; `ffp2p data rm {name}` removes it"
+                "the {kind} data set ({size}) stays in {folder}{end}; `ffp2p data rm {name}` removes it"
             )));
         }
     }

@@ -127,6 +127,9 @@ pub(crate) struct Entry {
     pub(crate) has_helped: bool,
     /// Whether only a helper has put it here, so that it may be deleted to make room.
     pub(crate) is_disposable: bool,
+    /// Whether its data set comes from another machine, and is not the user's own.
+    #[serde(default)]
+    pub(crate) has_borrowed_data: bool,
     /// The entry of a removed run stays, to pass its withdrawal on.
     pub(crate) is_removed: bool,
     /// The ids of the other machines that were seen in it.
@@ -157,6 +160,7 @@ impl Entry {
             percent: 0,
             has_helped: false,
             is_disposable: false,
+            has_borrowed_data: false,
             is_removed: false,
             members: BTreeSet::new(),
             awaited_until: None,
@@ -174,6 +178,11 @@ impl Entry {
         self.models.last().is_some_and(|last| last != name)
             || name == models::name(self.run).to_string()
             || self.command.as_ref().is_some_and(|command| command.start.as_deref() != Some(name))
+    }
+
+    /// Whether its data set is deleted once the run no longer needs it. Earlier versions recorded that only for helpers.
+    pub(crate) fn borrows_data(&self) -> bool {
+        self.has_borrowed_data || self.is_disposable
     }
 
     /// Whether it is the run on digits that a `join` has offered for lack of another.
@@ -215,6 +224,7 @@ impl Entry {
 
     /// Keeps what an earlier entry of the run knew. Helping with one's own run leaves it one's own.
     pub(super) fn inherit(&mut self, earlier: Self) {
+        let earlier_borrows = earlier.borrows_data();
         if (self.role != Role::Asked && earlier.role == Role::Asked)
             || (self.role == Role::Helped && earlier.role == Role::Joined)
         {
@@ -230,6 +240,7 @@ impl Entry {
         self.percent = earlier.percent;
         self.has_helped |= earlier.has_helped;
         self.is_disposable &= earlier.is_disposable;
+        self.has_borrowed_data &= earlier_borrows;
         self.members = earlier.members;
         self.awaited_until = earlier.awaited_until;
     }
