@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn another_version_is_named_with_both_numbers_and_what_to_do() {
-        let text = Refusal::OtherVersion("0.0.9".to_owned()).to_string();
+        let text = Refusal::OtherVersion { version: "0.0.9".to_owned(), name: None }.to_string();
         for says in ["ffp2p 0.0.9", env!("CARGO_PKG_VERSION"), PROTOCOL_VERSION, "same build"] {
             assert!(text.contains(says), "{text}");
         }

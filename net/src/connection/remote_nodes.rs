@@ -210,16 +210,20 @@ mod tests {
     const RUN: Hash = Hash([7; 32]);
     const NODE: NodeId = NodeId([1; 32]);
 
+    fn no_peers() -> Peers {
+        Peers::new(Greeting::new("own", "lab"))
+    }
+
     fn with_one(run: Option<Hash>, now: Instant) -> (RemoteNodes, Peers, PeerId) {
-        let mut peers = Peers::new(Greeting::new("own", "lab"));
+        let mut peers = no_peers();
         let id = peers.add_for_tests(1, &"/ip4/10.0.0.7/tcp/1".parse().unwrap(), run, false, now);
         (RemoteNodes::new(Some(RUN), now), peers, id)
     }
 
     /// The events of an update, without greetings.
-    fn update(nodes: &mut RemoteNodes, peers: &Peers, admits: bool, now: Instant) -> Vec<Event> {
+    fn update(nodes: &mut RemoteNodes, peers: &Peers, now: Instant) -> Vec<Event> {
         let (mut port, mut events) = Port::new(Slot(0));
-        nodes.update(&mut port.on(&mut Io::for_tests().0), peers, |_| admits, now);
+        nodes.update(&mut port.on(&mut Io::for_tests().0), peers, now);
         let all = std::iter::from_fn(|| events.try_recv().ok());
         all.filter(|event| !matches!(event, Event::Greeted { .. })).collect()
     }
@@ -229,15 +233,15 @@ mod tests {
         let now = Instant::now();
         for subscribes in [false, true] {
             let (mut nodes, mut peers, id) = with_one(Some(RUN), now);
-            assert_eq!(update(&mut nodes, &peers, true, now), []);
+            assert_eq!(update(&mut nodes, &peers, now), []);
             peers.set_subscribed(&id, behaviour::topic(RUN).hash(), subscribes);
             let then = if subscribes { now } else { now + GOSSIP_GRACE };
-            assert_eq!(update(&mut nodes, &peers, true, then), [Event::Connected(NODE)]);
-            assert_eq!(update(&mut nodes, &peers, true, then), []);
+            assert_eq!(update(&mut nodes, &peers, then), [Event::Connected(NODE)]);
+            assert_eq!(update(&mut nodes, &peers, then), []);
             assert_eq!(nodes.without_subscription(then).next(), None);
             let lost = nodes.without_subscription(now + SUBSCRIPTION_LOST).next();
             assert_eq!(lost, (!subscribes).then_some(id));
-            assert_eq!(update(&mut nodes, &peers, false, then), [Event::Disconnected(NODE)]);
+            assert_eq!(update(&mut nodes, &no_peers(), then), [Event::Disconnected(NODE)]);
         }
     }
 
@@ -245,9 +249,9 @@ mod tests {
     async fn a_node_of_another_run_is_reported_once_and_needs_no_subscription() {
         let now = Instant::now();
         let (mut nodes, peers, _) = with_one(Some(Hash([8; 32])), now);
-        let events = update(&mut nodes, &peers, true, now);
+        let events = update(&mut nodes, &peers, now);
         assert!(matches!(events[..], [Event::OtherRun { peer: NODE, .. }]));
-        assert_eq!(update(&mut nodes, &peers, true, now + GOSSIP_GRACE), []);
+        assert_eq!(update(&mut nodes, &peers, now + GOSSIP_GRACE), []);
         assert_eq!(nodes.without_subscription(now + SUBSCRIPTION_LOST).next(), None);
     }
 
@@ -262,11 +266,12 @@ mod tests {
             [now, later, later].map(|at| nodes.should_report_alone(at)),
             [false, true, false]
         );
+        let nobody = no_peers();
         for is_there in [true, false, true] {
-            update(&mut nodes, &peers, is_there, later);
+            update(&mut nodes, if is_there { &peers } else { &nobody }, later);
         }
         assert!(!nodes.should_report_alone(later + ALONE_AFTER));
-        update(&mut nodes, &peers, false, later);
+        update(&mut nodes, &nobody, later);
         assert!(nodes.should_report_alone(later + ALONE_AFTER));
     }
 }

@@ -264,7 +264,7 @@ mod tests {
         let mut peers = Peers::new(Greeting::new("own", "lab"));
         let ids = (1..=count).map(|key| peers.add_for_tests(key, &at, run, false, now)).collect();
         let mut remotes = RemoteNodes::new(run, now);
-        remotes.update(&mut Port::new(Slot(0)).0.on(&mut Io::for_tests().0), &peers, |_| true, now);
+        remotes.update(&mut Port::new(Slot(0)).0.on(&mut Io::for_tests().0), &peers, now);
         (remotes, peers, ids)
     }
 

@@ -35,7 +35,7 @@ impl Fixture {
         let mut endpoints = Peers::new(Greeting::new("own", "lab"));
         endpoints.add_for_tests(1, &"/ip4/10.0.0.1/tcp/1".parse().unwrap(), run, false, now);
         let mut peers = RemoteNodes::new(RUN, now);
-        peers.update(&mut Port::new(Slot(0)).0.on(&mut io), &endpoints, |_| true, now);
+        peers.update(&mut Port::new(Slot(0)).0.on(&mut io), &endpoints, now);
         let (port, events) = Port::new(Slot(0));
         let node = NodeId([1; 32]);
         Self { outbound: Outbound::new(RUN, MAX_CHUNK as u64), io, events, port, peers, node }
