@@ -93,10 +93,6 @@ pub(crate) struct Ended {
     /// `None` if all runs have diverged.
     pub(crate) best: Option<Model>,
     /// Why no later command will find the best model, if it was to be stored.
-    #[cfg_attr(
-        not(feature = "cli"),
-        expect(dead_code, reason = "a program holds on to the model")
-    )]
     pub(crate) store_failure: Option<String>,
 }
 
