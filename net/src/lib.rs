@@ -64,7 +64,7 @@ pub use paths::interfaces::{is_nearby, lan_address};
 pub use paths::wireless::is_wireless;
 pub use room::{
     Exit, Room, RoomError, SECRET_VARIABLE,
-    files::{ROOM_POINTER, is_room_file},
+    files::{ROOM_POINTER, is_room_file, runtime_folder},
 };
 pub use survey::{Found, Survey, survey};
 pub use wire::about::{About, AboutData, Activity, Contribution, Described, Progress, Resources};

@@ -17,7 +17,7 @@ mod peers;
 mod persistence;
 mod quick_fit;
 mod reporting;
-#[cfg_attr(not(feature = "cli"), expect(dead_code, reason = "only commands list the room"))]
+#[cfg(feature = "cli")]
 pub(crate) mod room;
 mod sharing;
 mod shell;

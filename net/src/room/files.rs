@@ -74,14 +74,20 @@ fn has_room(folder: &Path) -> bool {
     folder.join(REMEMBERED).exists()
 }
 
-fn pointer() -> Option<PathBuf> {
+/// A folder that only this user's processes on this host can read, and that is gone after a restart.
+#[must_use]
+pub fn runtime_folder() -> Option<PathBuf> {
     let runtime = PathBuf::from(std::env::var_os("XDG_RUNTIME_DIR")?);
-    let is_own = runtime.is_absolute() && check_own_folder(&runtime).is_ok();
-    is_own.then(|| runtime.join("ffp2p").join(ROOM_POINTER))
+    check_own_folder(&runtime).ok().filter(|()| runtime.is_absolute())?;
+    let folder = runtime.join("ffp2p");
+    (!folder.exists() || check_own_folder(&folder).is_ok()).then_some(folder)
+}
+
+fn pointer() -> Option<PathBuf> {
+    Some(runtime_folder()?.join(ROOM_POINTER))
 }
 
 fn pointed_to(pointer: &Path) -> Option<PathBuf> {
-    check_own_folder(folder_of(pointer)).ok()?;
     Some(PathBuf::from(read_text(pointer).ok()?)).filter(|folder| has_room(folder))
 }
 

@@ -8,16 +8,17 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use ffp2p_net::{Config, DEFAULT_PORT, Room, lan_address};
 
 use super::{
-    shared::{access::unlocking, error::CommandError, signals::Signals},
+    shared::{
+        access::{own_invitation, unlocking},
+        error::CommandError,
+        signals::Signals,
+    },
     status::TAKES_NO_HELP,
 };
 use crate::{
     app::{
         cli::InviteArgs,
-        dashboard::{
-            home::together::saved_code,
-            http::{or_loopback, serve},
-        },
+        dashboard::http::{or_loopback, serve},
         installer::{
             self,
             server::{self, Entry},
@@ -93,13 +94,8 @@ async fn find_target(args: &InviteArgs) -> Result<(Config, Option<Joinable>), Co
     let env = Env::process();
     let asked = args.run.as_deref();
     let mut network = args.network.visitor()?;
-    if !network.room.is_given()
-        && let Some(code) = saved_code()
-    {
-        let guests = Config { room: Room::in_memory(&code)?, ..network.clone() };
-        if let Ok(found @ Joinable::Invitation(_)) = find_joinable(env, &guests, asked).await {
-            return Ok((guests, Some(found)));
-        }
+    if let Some((guests, invitation)) = own_invitation(&network, asked).await {
+        return Ok((guests, Some(Joinable::Invitation(invitation))));
     }
 
     let find = async |network: &mut Config| find_joinable(env, network, asked).await;

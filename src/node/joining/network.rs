@@ -16,7 +16,7 @@ use std::{
 };
 
 use ffp2p_files::{check_own_folder, claim_private_folder, create_private_folder, host::own_file};
-use ffp2p_net::{BlobSource, Config, Endpoint, Listen, Machine, StartError, Started};
+use ffp2p_net::{BlobSource, Config, Endpoint, Listen, Machine, Resources, StartError, Started};
 use ffp2p_proto::seats::Offer;
 use tokio::{
     runtime::{Builder, Handle, Runtime},
@@ -26,9 +26,12 @@ use tokio::{
 
 use crate::{
     env::{Cancelled, Env},
-    node::{JoinError, NodeError, room::resources},
+    node::{JoinError, NodeError},
     store::kept::catalogue::{Catalogue, Entry, Ticket},
-    system::{control::CONTROL_POLL, folders::home_state},
+    system::{
+        control::CONTROL_POLL,
+        folders::{home_state, runs},
+    },
     text::shown_path,
 };
 
@@ -233,6 +236,18 @@ impl Drop for Online {
         if let Some(shared) = shared {
             self.block_on(shared.endpoint.close());
         }
+    }
+}
+
+/// Measures this machine.
+pub(crate) fn resources() -> Resources {
+    let cores = std::thread::available_parallelism().ok();
+    let free_disk =
+        |folder: PathBuf| folder.ancestors().find_map(|it| fs4::available_space(it).ok());
+    Resources {
+        cores: cores.and_then(|cores| cores.get().try_into().ok()),
+        free_disk: runs().ok().and_then(free_disk),
+        is_paused: Env::process().is_paused(),
     }
 }
 

@@ -5,7 +5,10 @@ use std::{collections::BTreeMap, net::IpAddr};
 use ffp2p_net::{Config, MachineId, PeerInfo, Refusal, Rejection, Resources};
 
 use crate::node::{
-    joining::discovery::{Discovery, LISTEN_TIME},
+    joining::{
+        discovery::{Discovery, LISTEN_TIME},
+        network::resources,
+    },
     lifecycle::lookout::Lookout,
 };
 
@@ -141,7 +144,7 @@ pub(crate) async fn survey(lookout: &Lookout, network: &Config) -> Survey {
             if processes.is_empty() {
                 member.name.clone_from(&network.name);
                 member.version = Some(VERSION.to_owned());
-                member.resources = super::resources();
+                member.resources = resources();
             }
         }
         members.push(member);

@@ -5,7 +5,7 @@ pub(crate) mod removal;
 
 use std::time::{Duration, Instant};
 
-use ffp2p_net::{Config, Refusal, Resources, Room};
+use ffp2p_net::{Config, Refusal, Room};
 use tokio::time::sleep;
 
 use super::{
@@ -13,24 +13,10 @@ use super::{
     joining::network::{as_visitor, on_any_port},
     lifecycle::lookout::{Lookout, TICK},
 };
-use crate::{env::Env, system::folders::runs};
+use crate::env::Env;
 
 /// The wait for a machine that has a typed code.
 const CODE_CHECK: Duration = Duration::from_secs(5);
-
-/// Measures this machine.
-pub(crate) fn resources() -> Resources {
-    let free_disk = |folder: std::path::PathBuf| {
-        folder.ancestors().find_map(|folder| fs4::available_space(folder).ok())
-    };
-    Resources {
-        cores: std::thread::available_parallelism()
-            .ok()
-            .and_then(|cores| cores.get().try_into().ok()),
-        free_disk: runs().ok().and_then(free_disk),
-        is_paused: Env::process().is_paused(),
-    }
-}
 
 /// Waits until a machine of another room has kept this one out. Returns the addresses of all such nodes.
 pub(crate) async fn other_rooms(lookout: &Lookout) -> Vec<String> {

@@ -9,7 +9,7 @@ use crate::{
     app::{
         cli::{JoinArgs, NodeArgs},
         commands::shared::{
-            access::{offer_nearby_room, show_code, unlocking},
+            access::{offer_nearby_room, own_invitation, show_code, unlocking},
             error::CommandError,
         },
         view::{can_ask, line},
@@ -63,7 +63,11 @@ pub(super) async fn choose(
         return Err(CommandError::Usage(text));
     }
     run.as_deref().map_or(Ok(()), check_run)?;
-    if !(args.leave_on_eof || args.stop_on_eof) {
+    if let Some(run) = run
+        && let Some((guests, _)) = own_invitation(network, Some(run)).await
+    {
+        network.room.enter(&guests.room.code()?)?;
+    } else if !(args.leave_on_eof || args.stop_on_eof) {
         offer_nearby_room(network).await?;
         show_code(&network.room, node.output.json)?;
     }

@@ -11,6 +11,7 @@ use ffp2p_files::{
 
 use super::withdrawal::{Withdrawal, is_untold};
 use crate::{
+    app::dashboard::home::together::INVITATION_CODE,
     app::{
         cli::ForgetArgs,
         commands::shared::{error::CommandError, signals::is_pause_file},
@@ -75,7 +76,7 @@ fn projects(name: &str, path: &Path) -> Option<Kind> {
 fn addresses(name: &str, _: &Path) -> Option<Kind> {
     let is_id =
         name.starts_with("12D3KooW") && name.chars().all(|letter| letter.is_ascii_alphanumeric());
-    (is_id || name == ffp2p_net::ROOM_POINTER).then_some(Kind::File)
+    (is_id || [ffp2p_net::ROOM_POINTER, INVITATION_CODE].contains(&name)).then_some(Kind::File)
 }
 
 /// Anybody can make a folder of these names, so another user's is left alone.

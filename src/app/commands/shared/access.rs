@@ -21,6 +21,7 @@ use super::error::CommandError;
 use crate::{
     app::{
         cli::NetworkArgs,
+        dashboard::home::together::saved_code,
         view::{
             self, keyboard,
             layout::{self, StatusLine},
@@ -29,7 +30,11 @@ use crate::{
     env::Env,
     node::{
         JoinError,
-        joining::error::other_room,
+        description::Invitation,
+        joining::{
+            error::other_room,
+            search::{Joinable, find_joinable},
+        },
         lifecycle::lookout::Lookout,
         room::{has_members_nearby, other_rooms},
     },
@@ -267,6 +272,21 @@ pub(crate) async fn unlocking<T>(
         return Ok(find(network).await?);
     }
     Ok(found?)
+}
+
+/// The invitation that this user's page has open on this host, with the network of its guests. It has a code of its
+/// own, which that user need not type.
+pub(crate) async fn own_invitation(
+    visitor: &Config,
+    asked: Option<&str>,
+) -> Option<(Config, Invitation)> {
+    let code = saved_code().filter(|_| !visitor.room.is_given())?;
+    let guests = Config { room: Room::in_memory(&code).ok()?, ..visitor.clone() };
+    match find_joinable(Env::process(), &guests, asked).await {
+        Ok(Joinable::Invitation(invitation)) => Some((guests, invitation)),
+        // The page has ended, or another job is meant.
+        Ok(Joinable::Run(_) | Joinable::Preparation(_)) | Err(_) => None,
+    }
 }
 
 /// Shows a person the code of a room that has no members yet.

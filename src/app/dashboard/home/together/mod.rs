@@ -17,7 +17,7 @@ use super::session::Session;
 use crate::project::Project;
 
 pub(crate) use inviting::reopen;
-pub(crate) use saved_invitation::saved_code;
+pub(crate) use saved_invitation::{INVITATION_CODE, saved_code};
 
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 

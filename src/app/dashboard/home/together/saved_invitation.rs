@@ -9,7 +9,7 @@ use std::{
 };
 
 use ffp2p_files::atomic_file::replace_private;
-use ffp2p_net::Room;
+use ffp2p_net::{Room, claim_private_folder, runtime_folder};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -81,16 +81,31 @@ impl SavedInvitation {
             tracing::warn!(%error, "the invitation will not outlive a restart");
             forget_saved(projects);
         }
+        if let Some(folder) = runtime_folder() {
+            // Without it, a command with another home asks for the code.
+            let _ = claim_private_folder(&folder).and_then(|()| {
+                replace_private(&folder.join(INVITATION_CODE), self.guest_code.as_bytes())
+            });
+        }
     }
 }
 
+/// The file in the runtime folder that has the code for this user's commands with another home.
+pub(crate) const INVITATION_CODE: &str = "invitation-code";
+
 /// The code of the invitation that this user's page has open, or had when it ended.
 pub(crate) fn saved_code() -> Option<String> {
-    let folder = Projects::usual_path().filter(|folder| folder.is_dir())?;
-    SavedInvitation::load(&Projects::at(folder).ok()?).map(|saved| saved.guest_code)
+    let folder = Projects::usual_path().filter(|folder| folder.is_dir());
+    match folder.and_then(|folder| SavedInvitation::load(&Projects::at(folder).ok()?)) {
+        Some(saved) => Some(saved.guest_code),
+        None => fs::read_to_string(runtime_folder()?.join(INVITATION_CODE)).ok(),
+    }
 }
 
 pub(in crate::app::dashboard::home) fn forget_saved(projects: &Projects) {
     // There may be none.
     let _ = fs::remove_file(saved_path(projects));
+    if let Some(folder) = runtime_folder() {
+        let _ = fs::remove_file(folder.join(INVITATION_CODE));
+    }
 }
