@@ -121,7 +121,10 @@ fn a_longer_sweep_needs_the_secret_that_its_runs_had() {
     let secret = &*format!("--secret={}", file.display());
     comparison(&sweep(&machines, &[&SMALL[..], &["--vary=seed=1..2", secret]].concat()));
 
-    let Outcome { code, err, .. } = sweep(&machines, &[&SMALL[..], &["--vary=seed=1..3"]].concat());
+    let mut in_own_room =
+        machines.command(0, &[&["sweep", "--vary=seed=1..3"], &SMALL[..]].concat());
+    in_own_room.env_remove("FFP2P_SECRET");
+    let Outcome { code, err, .. } = said(in_own_room);
     assert!(code != 0 && err.contains("--secret"), "{err}");
     comparison(&sweep(&machines, &[&SMALL[..], &["--vary=seed=1..3", secret]].concat()));
 }

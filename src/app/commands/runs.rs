@@ -2,7 +2,10 @@
 
 use ffp2p_proto::Hash;
 
-use super::{machine::remove_runs, shared::error::CommandError};
+use super::{
+    machine::remove_runs,
+    shared::{access::own_invitation, error::CommandError},
+};
 use crate::{
     app::{
         cli::{RunsArgs, RunsCommand},
@@ -19,6 +22,7 @@ use crate::{
         description::preparation::Preparation,
         joining::{
             discovery::{Discovery, LISTEN_TIME, add_details, invitation_as_json, locked_as_json},
+            error::other_room,
             network::Online,
         },
         lifecycle::{
@@ -151,7 +155,7 @@ fn list_live(args: &RunsArgs) -> Result<(Vec<RunRow>, Vec<QueuedJob>), CommandEr
     let network = args.network.visitor()?;
     let online = Online::start(env, &network)?;
     let lookout = online.block_on(Lookout::open(env, &network))?;
-    let Discovery { mut runs, locked, preparing, invitations, mismatch, .. } =
+    let Discovery { mut runs, locked, preparing, mut invitations, mismatch, .. } =
         online.block_on(lookout.listen(LISTEN_TIME, LISTEN_TIME));
     let mut offered = online.block_on(past_runs(lookout.net()));
     offered.retain(|past| {
@@ -159,6 +163,7 @@ fn list_live(args: &RunsArgs) -> Result<(Vec<RunRow>, Vec<QueuedJob>), CommandEr
     });
     let jobs = online.block_on(jobs_in_order(env, &lookout));
     online.block_on(add_details(env, &mut runs, &network));
+    invitations.extend(online.block_on(own_invitation(&network, None)).map(|(_, own)| own));
     let solo = Catalogue::of(env).solo_jobs(None);
     if jobs.len() + runs.len() + solo.len() + locked.len() + preparing.len() + invitations.len()
         == 0
@@ -193,11 +198,7 @@ fn list_live(args: &RunsArgs) -> Result<(Vec<RunRow>, Vec<QueuedJob>), CommandEr
         line(note);
     }
     for at in locked {
-        line(&if args.json {
-            locked_as_json(&at)
-        } else {
-            crate::node::joining::error::other_room(&[at])
-        });
+        line(&if args.json { locked_as_json(&at) } else { other_room(&[at]) });
     }
     Ok((rows, jobs))
 }
