@@ -8,6 +8,7 @@ use ffp2p_proto::Hash;
 use crate::store::{
     KeptRun,
     files::{RUNS, read_small, write_atomic},
+    state_dir::{NEEDS_ALLOW_LIST, is_marked},
 };
 
 const NAME: &str = "requests";
@@ -63,7 +64,7 @@ impl RequestFile {
 
 /// Whether an earlier version has limited the run to a list of machines. A room may have others.
 pub(crate) fn had_allow_list(run: &KeptRun) -> bool {
-    run.folders().any(|folder| crate::store::had_allow_list(&folder))
+    run.folders().any(|folder| is_marked(&folder.join(NEEDS_ALLOW_LIST)))
         || RequestFile::all(run).any(|file| file.has_allow_list())
 }
 

@@ -29,7 +29,7 @@ use crate::{
     store::{
         Disk, Origin, StateDir,
         files::{lock_patiently, read_small},
-        had_allow_list,
+        state_dir::{NEEDS_ALLOW_LIST, is_marked},
     },
     system::{now_ms, unix_ms},
 };
@@ -355,7 +355,7 @@ impl Catalogue {
     /// Whether an earlier version has limited the run to a list of machines. A room may have others.
     pub(crate) fn had_allow_list(&self, entry: &Entry) -> bool {
         let stores = entry.stores(&self.state());
-        stores.iter().any(|store| had_allow_list(&entry.folder_in(store)))
+        stores.iter().any(|store| is_marked(&entry.folder_in(store).join(NEEDS_ALLOW_LIST)))
             || self.request_files(entry).iter().any(RequestFile::has_allow_list)
     }
 
