@@ -115,22 +115,21 @@ impl Config {
         Ok(())
     }
 
-    /// A digest of the swarm and the room, which outlasts a new code. It tells nothing without the machine's key.
+    /// A digest of the swarm and the room's code. It tells nothing without the machine's key.
     #[doc(hidden)]
     pub fn access_digest(&self) -> Hash {
-        self.access_digests().first().copied().unwrap_or(Hash([0; 32]))
+        self.access_digests()[0]
     }
 
-    /// All digests that this machine may have recorded for the swarm and the room, the [lasting](Self::access_digest) one first.
+    /// The digests of all runs that may be shared here: the [present](Self::access_digest) one, those of the room's
+    /// former codes, and that of a stored run that anybody could join.
     #[doc(hidden)]
     pub fn access_digests(&self) -> Vec<Hash> {
         // Stored digests have a zero here. With a one, the run admitted only some machines, so no room matches it.
-        let digest = |id: Hash| {
-            Hash::of(
-                &self.machine.sign(&[b"ffp2p-a1", self.swarm.as_bytes(), &[0], &id.0].concat()),
-            )
+        let digest = |key: &[u8]| {
+            Hash::of(&self.machine.sign(&[b"ffp2p-a1", self.swarm.as_bytes(), &[0], key].concat()))
         };
-        self.room.ids().into_iter().map(digest).collect()
+        self.room.keys().iter().map(|key| digest(&key.0)).chain([digest(&[])]).collect()
     }
 
     /// Validates the settings and parses the peer addresses, each paired with its original text.

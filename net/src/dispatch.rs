@@ -182,6 +182,7 @@ impl Duties {
 
         // Those who lacked the former code may have this one.
         if self.handover.has_changed() {
+            self.connections.forget_confirmations();
             self.search.forget_refusals();
             self.nodes.forget_problems();
             self.aborted.forget(|_| true);
@@ -291,6 +292,7 @@ impl Duties {
     fn on_member(&mut self, id: PeerId) {
         let Some(peer) = self.connections.peers().get(&id) else { return };
         self.search.admitted(peer);
+        self.handover.welcome(&self.io, &id);
         if let Some(greeting) = peer.greeting()
             && peer.machine() != self.nodes.machine()
             && self.handover.room().meet(peer.machine(), &greeting.name)
@@ -498,7 +500,7 @@ impl Duties {
                     self.connections.confirm_new_code(&id);
                 }
             }
-            Frame::Removed => self.handover.room().be_removed(),
+            Frame::Removed => self.handover.on_removal(&mut self.io),
             Frame::Note { from, to, note } => {
                 let peers = self.connections.peers();
                 if let Some(peer) = peers.get(&id)

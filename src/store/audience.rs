@@ -20,7 +20,7 @@ const NEEDS_SECRET: &str = "needs-secret";
 /// The room in which a node is about to share a run.
 #[derive(Clone, Debug)]
 pub(crate) struct Audience {
-    /// What a marker of this room may say, the lasting form first.
+    /// What a marker of this room may say, the present form first.
     marks: Vec<String>,
     has_secret: bool,
 }

@@ -225,8 +225,8 @@ fn a_machine_is_removed_also_from_the_room_of_a_given_secret() {
     assert!(code == 0 && out.contains("reached 1 of 1"), "{out}{err}");
     assert_eq!(removed.end(), 130);
     assert!(!machines.local(2, &["data"]).contains("csv"));
-    let mut again = start(2, &["--wait"]);
-    again.wait_for("the closed room", says(IN_ANOTHER_ROOM));
+    let again = said(machines.join_command(2, &["--wait"]));
+    assert!(again.code == 2 && again.err.contains("was removed"), "{again:?}");
 
     // The old secret leads the others to the new code.
     let _helper = start(1, &["--wait"]);

@@ -61,6 +61,10 @@ impl Connections {
         self.peers.confirm_new_code(id);
     }
 
+    pub(crate) fn forget_confirmations(&mut self) {
+        self.peers.forget_confirmations();
+    }
+
     pub(crate) fn ping(&mut self, io: &Io, id: &PeerId, now: Instant) {
         if self.peers.pulse(id).is_some_and(|pulse| pulse.ping(now)) {
             io.send(id, Frame::Ping);

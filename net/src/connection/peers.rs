@@ -54,7 +54,7 @@ pub struct PeerInfo {
     pub visits: bool,
     /// Its machine's resources. Only visitors are told.
     pub resources: Option<Resources>,
-    /// Whether it has confirmed a new code of the room.
+    /// Whether it has passed on the room's present code, as it does once it has learnt it.
     pub has_new_code: bool,
     /// The machine that it has proved.
     pub machine: MachineId,
@@ -286,6 +286,12 @@ impl Peers {
     pub(crate) fn confirm_new_code(&mut self, peer: &PeerId) {
         if let Some(peer) = self.all.get_mut(peer) {
             peer.has_new_code = true;
+        }
+    }
+
+    pub(crate) fn forget_confirmations(&mut self) {
+        for peer in self.all.values_mut() {
+            peer.has_new_code = false;
         }
     }
 

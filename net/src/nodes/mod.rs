@@ -121,7 +121,7 @@ impl Nodes {
 
     pub(crate) fn add(&mut self, io: &mut Io, peers: &Peers, mut node: LocalNode) {
         if let Some(run) = node.listed().run {
-            // Other runs may have displaced its allow list since the peers sent that.
+            // Other runs may have displaced its requests since the peers sent them.
             self.requests().pin(run);
             for (_, peer) in peers.greeted() {
                 self.take_records(peer, |other| other == run);

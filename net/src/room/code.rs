@@ -86,7 +86,7 @@ impl fmt::Debug for Code {
     }
 }
 
-pub(super) fn random<const N: usize>() -> Result<[u8; N], RoomError> {
+fn random<const N: usize>() -> Result<[u8; N], RoomError> {
     let mut bytes = [0; N];
     getrandom::fill(&mut bytes).map_err(|error| RoomError::NoEntropy(error.to_string()))?;
     Ok(bytes)
@@ -97,7 +97,7 @@ fn grouped(symbols: &[u8]) -> String {
 }
 
 /// A generated code as it was shown, however it was copied: in capitals, with spaces, or with O for 0.
-fn as_generated(typed: &str) -> Option<String> {
+pub(super) fn as_generated(typed: &str) -> Option<String> {
     let groups = Vec::from_iter(typed.trim().split(['-', ' ']));
     let is_grouped = groups.iter().all(|group| group.len() == GROUP);
     if groups.len() > 1 && !is_grouped {

@@ -2,6 +2,7 @@
 //!
 //! `room` is the record of the room that the machine remembers, and `room-machines` lists its members. A secret that
 //! a command was given is stored nowhere, but the code that has replaced it is, in `room-ID`.
+//! `room-removals` has digests of the codes under which the machine was removed.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read as _};
@@ -20,6 +21,7 @@ use crate::wire::greeting::is_node_name;
 
 const REMEMBERED: &str = "room";
 const MACHINES: &str = "room-machines";
+const REMOVALS: &str = "room-removals";
 
 /// In the user's runtime folder, this file names the folder of the room that the user's nodes on this host are in.
 pub const ROOM_POINTER: &str = "room-folder";
@@ -42,7 +44,7 @@ pub(super) type Machines = BTreeMap<MachineId, String>;
 /// Whether a file of this name, beside the identity, belongs to a room.
 #[must_use]
 pub fn is_room_file(name: &str) -> bool {
-    name == MACHINES || is_record(name)
+    [MACHINES, REMOVALS].contains(&name) || is_record(name)
 }
 
 fn is_record(name: &str) -> bool {
@@ -89,6 +91,22 @@ fn pointer() -> Option<PathBuf> {
 
 fn pointed_to(pointer: &Path) -> Option<PathBuf> {
     Some(PathBuf::from(read_text(pointer).ok()?)).filter(|folder| has_room(folder))
+}
+
+/// Whether a member has removed this machine from the room of this key.
+pub(super) fn is_removed(folder: &Path, key: Hash) -> bool {
+    let digest = Hash::of(&key.0).to_string();
+    read_text(&folder.join(REMOVALS)).is_ok_and(|text| text.lines().any(|line| line == digest))
+}
+
+pub(super) fn record_removal(folder: &Path, key: Hash) -> io::Result<()> {
+    let path = folder.join(REMOVALS);
+    let earlier = read_text(&path).unwrap_or_default();
+    let digest = Hash::of(&key.0).to_string();
+    let lines =
+        Vec::from_iter([digest.as_str()].into_iter().chain(earlier.lines()).take(MAX_RECORDS));
+    create_private_folder(folder)?;
+    replace_private(&path, lines.join("\n").as_bytes())
 }
 
 /// The file of one room's record.

@@ -79,11 +79,9 @@ impl Handover {
     /// Handles a peer's [`Frame::NewCode`]. Returns whether it has the present code.
     pub(crate) fn on_new_code(&mut self, io: &mut Io, bytes: &[u8]) -> bool {
         let Ok(renewal) = decode_renewal(bytes) else { return false };
-        if self.room.has_code(&renewal.code) {
-            return true;
-        }
-
-        if !self.adopting.contains(&renewal.code) && self.adopting.len() < MAX_ADOPTING {
+        let has_code = self.room.has_code(&renewal.code);
+        let is_news = !has_code || !self.room.has_former_codes();
+        if is_news && !self.adopting.contains(&renewal.code) && self.adopting.len() < MAX_ADOPTING {
             self.adopting.push(renewal.code.clone());
             let room = self.room.clone();
             io.work.spawn_blocking(move || {
@@ -92,7 +90,27 @@ impl Handover {
                 WorkResult::Room(RoomWork::Adopted(code))
             });
         }
-        false
+        has_code
+    }
+
+    /// Tells a new member which codes the present one has replaced.
+    pub(crate) fn welcome(&self, io: &Io, peer: &PeerId) {
+        let is_current = || self.told.get(peer) == Some(&self.room.revision());
+        // The code is read first, so that it is never newer than the one that the peer has proved.
+        if let Some(renewal) = self.room.renewal().filter(|renewal| !renewal.former.is_empty())
+            && is_current()
+            && let Ok(bytes) = encode_renewal(&renewal)
+        {
+            io.send(peer, Frame::NewCode(bytes.into()));
+        }
+    }
+
+    pub(crate) fn on_removal(&self, io: &mut Io) {
+        let room = self.room.clone();
+        io.work.spawn_blocking(move || {
+            room.be_removed();
+            WorkResult::Room(RoomWork::Saved)
+        });
     }
 
     /// Looks at the room's file, off the event loop.

@@ -20,8 +20,10 @@ use ffp2p_files::host::home_state;
 use ffp2p_proto::Hash;
 use parking_lot::Mutex;
 
-use self::code::{Code, MAX_CODE, MIN_CODE, random};
-use self::files::{MAX_MACHINES, Machines, RoomFile, point_to, usual_folder};
+use self::code::{Code, MAX_CODE, MIN_CODE, as_generated};
+use self::files::{
+    MAX_MACHINES, Machines, RoomFile, is_removed, point_to, record_removal, usual_folder,
+};
 use self::record::{MAX_REMOVED, Record, Renewal};
 use crate::access::machine::MachineId;
 
@@ -40,6 +42,9 @@ pub enum RoomError {
         "that is an invitation's code, which is not remembered; type it at `ffp2p join --secret`"
     )]
     ForGuests,
+    /// A member has removed this machine from the code's room.
+    #[error("this machine was removed from the room of that code; ask a member for its new one")]
+    Removed,
     /// The room's file cannot be used.
     #[error("{}: {why}; `ffp2p room join` or `ffp2p room leave` replaces it", path.display())]
     Unreadable {
@@ -109,6 +114,10 @@ struct State {
 }
 
 impl State {
+    fn has_members(&self) -> bool {
+        !self.machines.is_empty() || !self.record.former.is_empty()
+    }
+
     fn set_record(&mut self, record: Record) {
         self.revision += u64::from(record.code != self.record.code);
         if record.removed != self.record.removed {
@@ -169,6 +178,12 @@ impl Room {
     #[must_use]
     pub fn in_folder(folder: &Path) -> Self {
         Self::at(Some(folder.to_owned()), None, false)
+    }
+
+    /// Whether a text has the form of a generated code, and so must not be repeated in a message.
+    #[must_use]
+    pub fn looks_like_code(text: &str) -> bool {
+        as_generated(text).is_some()
     }
 
     /// A code that no room has.
@@ -290,8 +305,7 @@ impl Room {
     /// Whether another machine was met in this room. Until then, the code may be mistyped, or the room not the one meant.
     #[must_use]
     pub fn has_members(&self) -> bool {
-        self.opened()
-            .is_ok_and(|state| !state.machines.is_empty() || !state.record.removed.is_empty())
+        self.opened().is_ok_and(|state| state.has_members())
     }
 
     /// Why this process meets nobody any more.
@@ -300,16 +314,16 @@ impl Room {
         self.read(|state| state.exit).flatten()
     }
 
-    /// The values under which this machine may have recorded the room, the lasting one first. They are as secret as the code.
-    pub(crate) fn ids(&self) -> Vec<Hash> {
+    /// The key of the code, and those of the codes that it has replaced. They are as secret as the code.
+    pub(crate) fn keys(&self) -> Vec<Hash> {
         let Ok(State { record, .. }) = self.opened() else { return Vec::new() };
-        [record.id, record.code.key()].into_iter().chain(record.former).collect()
+        [record.code.key()].into_iter().chain(record.former).collect()
     }
 
-    /// What a marker of this room on this machine may say, the lasting form first. It reveals no code.
+    /// What a marker of this room may say: the present form, and then former ones. It reveals no code.
     #[must_use]
     pub fn marks(&self) -> Vec<Hash> {
-        self.ids().iter().map(|id| Hash::of(&[b"ffp2p-r1", &id.0[..]].concat())).collect()
+        self.keys().iter().map(|key| Hash::of(&[b"ffp2p-r1", &key.0[..]].concat())).collect()
     }
 
     /// Whether both are clones of one.
@@ -356,7 +370,7 @@ impl Room {
     /// # Errors
     /// If its file cannot be removed.
     pub fn forget() -> Result<bool, RoomError> {
-        RoomFile::remembered(&home_state().map_err(|_| RoomError::NoHome)?).remove()
+        RoomFile::remembered(&usual_folder().ok_or(RoomError::NoHome)?).remove()
     }
 
     /// Gives the room a new code, which the nodes of this process hand to all their peers but the `removed` ones.
@@ -405,32 +419,52 @@ impl Room {
         self.read(|state| state.record.code.text() == code).unwrap_or(false)
     }
 
-    /// Takes a member's new code, if it replaces the present one. It blocks.
-    pub(crate) fn adopt(&self, Renewal { code, former, removed }: Renewal) {
-        let _on_disk = self.0.on_disk.lock();
-        if self.has_code(&code) {
-            return;
-        }
-        let Ok(code) = Code::new(&code) else { return };
-
-        let adopted = self.change(|state| {
-            let yields = state.exit.is_none() && state.record.yields_to(&code, &former);
-            if yields {
-                let removed = removed.into_iter().map(MachineId).collect();
-                state.set_record(Record { code, id: state.record.id, former, removed });
-            }
-            state.file.clone().filter(|_| yields).zip(Some(state.record.clone()))
-        });
-        if let Some((file, record)) = adopted.flatten() {
-            if let Err(error) = file.replace(&record) {
-                tracing::warn!("the room's new code lasts only as long as this process: {error}");
-            }
-            self.save_machines();
-        }
+    /// Whether the code is known to have replaced another.
+    pub(crate) fn has_former_codes(&self) -> bool {
+        self.read(|state| !state.record.former.is_empty()).unwrap_or(false)
     }
 
-    /// Learns that a member has removed this machine. The file stays, because other hosts may share it.
+    /// Takes a member's new code, if it replaces the present one. It blocks.
+    ///
+    /// A machine that had to type the new code learns here which ones it has replaced, and so keeps its runs.
+    pub(crate) fn adopt(&self, Renewal { code, former, removed }: Renewal) {
+        let Ok(code) = Code::new(&code) else { return };
+        let _on_disk = self.0.on_disk.lock();
+        let adopted = self.change(|state| {
+            let own = &state.record;
+            let record = if own.code == code && own.former.is_empty() {
+                Record { former, ..own.clone() }
+            } else if own.yields_to(&code, &former) {
+                Record { code, former, removed: removed.into_iter().map(MachineId).collect() }
+            } else {
+                return None;
+            };
+            state.exit.is_none().then(|| state.set_record(record.clone()))?;
+            state.file.clone().zip(Some(record))
+        });
+        let Some((file, record)) = adopted.flatten() else { return };
+
+        // The user may have left the room a moment ago.
+        let is_wanted = match file.read() {
+            Ok(Some(stored)) => record.knows(stored.code.key()) || record.is_rival(&stored.former),
+            Ok(None) | Err(_) => !file.is_remembered(),
+        };
+        if is_wanted && let Err(error) = file.replace(&record) {
+            tracing::warn!("the room's new code lasts only as long as this process: {error}");
+        }
+        self.save_machines();
+    }
+
+    /// Learns that a member has removed this machine. It blocks.
+    ///
+    /// Members that were off still have the old code, so the machine never uses it again. The room's file stays,
+    /// because hosts that share it are about to write the new code there.
     pub(crate) fn be_removed(&self) {
+        if let Some((folder, (key, _))) = self.0.folder.as_ref().zip(self.key())
+            && let Err(error) = record_removal(folder, key)
+        {
+            tracing::warn!("this machine's removal cannot be recorded: {error}");
+        }
         self.change(|state| state.leave(Exit::Removed));
     }
 
@@ -491,10 +525,14 @@ impl Room {
                 Some(stored) if state.record.yields_to(&stored.code, &stored.former) => {
                     state.set_record(stored);
                 }
-                Some(stored) if stored.id == state.record.id && !stored.former.is_empty() => {}
-                Some(stored) if state.record.knows(stored.code.key()) => {}
+                Some(stored) if stored.code == state.record.code && !stored.former.is_empty() => {
+                    state.set_record(stored);
+                }
+                Some(stored)
+                    if state.record.knows(stored.code.key())
+                        || state.record.is_rival(&stored.former) => {}
                 _ if state.is_given => state.file = None,
-                Some(stored) if stored.id == state.record.id && state.machines.is_empty() => {
+                Some(stored) if !state.has_members() => {
                     state.set_record(stored);
                     state.entered_at = state.revision;
                 }
@@ -508,16 +546,23 @@ fn load_given(folder: Option<&Path>, code: Code) -> Result<(Record, Option<RoomF
     let key = code.key();
     let file = folder.map(|folder| RoomFile::of_key(folder, key));
     let stored = file.as_ref().map(RoomFile::read).transpose()?.flatten();
-    Ok((stored.unwrap_or_else(|| Record::new(code, key)), file))
+    let record = stored.unwrap_or_else(|| Record::new(code));
+    if folder.is_some_and(|folder| is_removed(folder, record.code.key())) {
+        return Err(RoomError::Removed);
+    }
+    Ok((record, file))
 }
 
 fn load_remembered(folder: Option<&Path>) -> Result<(Record, Option<RoomFile>), RoomError> {
     let file = folder.map(RoomFile::remembered);
     if let Some(record) = file.as_ref().map(RoomFile::read).transpose()?.flatten() {
-        return Ok((record, file));
+        match folder.filter(|folder| is_removed(folder, record.code.key())) {
+            Some(folder) => RoomFile::remembered(folder).remove()?,
+            None => return Ok((record, file)),
+        };
     }
 
-    let record = Record::new(Code::generate()?, Hash(random()?));
+    let record = Record::new(Code::generate()?);
     let Some(file) = file else { return Ok((record, None)) };
     match file.create(&record) {
         Ok(()) => Ok((record, Some(file))),
@@ -539,21 +584,12 @@ fn remember_in(folder: &Path, code: Code) -> Result<(), RoomError> {
         return Err(RoomError::ForGuests);
     }
 
-    let file = RoomFile::remembered(folder);
     // A damaged file is replaced.
-    let present = file.read().unwrap_or_default();
-    if present.as_ref().is_some_and(|record| record.knows(code.key())) {
-        return Ok(());
+    let file = RoomFile::remembered(folder);
+    let (record, _) = load_given(Some(folder), code)?;
+    if file.read().unwrap_or_default().is_none_or(|present| present.code != record.code) {
+        file.replace(&record)?;
+        file.forget_machines();
     }
-
-    // What this machine has done alone belongs to no other room, so it comes along.
-    let lonely = present.filter(|record| file.machines().is_empty() && record.former.is_empty());
-    let id = match lonely {
-        Some(record) => record.id,
-        None => Hash(random()?),
-    };
-    let known = RoomFile::of_key(folder, code.key()).read()?;
-    file.replace(&Record { id, ..known.unwrap_or_else(|| Record::new(code, id)) })?;
-    file.forget_machines();
     Ok(())
 }

@@ -18,8 +18,6 @@ pub(crate) const MAX_REMOVED: usize = 256;
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Record {
     pub(super) code: Code,
-    /// Names the room on this machine, also after its code has changed.
-    pub(super) id: Hash,
     /// The keys of the codes that were replaced, the oldest first.
     pub(super) former: Vec<Hash>,
     /// The machines that have a former code, and must not be told this one.
@@ -35,8 +33,8 @@ pub(crate) struct Renewal {
 }
 
 impl Record {
-    pub(super) fn new(code: Code, id: Hash) -> Self {
-        Self { code, id, former: Vec::new(), removed: BTreeSet::new() }
+    pub(super) fn new(code: Code) -> Self {
+        Self { code, former: Vec::new(), removed: BTreeSet::new() }
     }
 
     /// Whether this is the key of the room's code, or of a former one.
@@ -48,7 +46,7 @@ impl Record {
         let mut former = self.former.clone();
         former.push(self.code.key());
         former.drain(..former.len().saturating_sub(MAX_FORMER));
-        Self { code, id: self.id, former, removed }
+        Self { code, former, removed }
     }
 
     /// Whether `code`, which has replaced the `former` ones, also replaces this record's. If two members renew a code
@@ -57,8 +55,12 @@ impl Record {
         if self.knows(code.key()) {
             return false;
         }
-        let is_rival = !former.is_empty() && former.last() == self.former.last();
-        former.contains(&self.code.key()) || (is_rival && code.key() > self.code.key())
+        former.contains(&self.code.key()) || (self.is_rival(former) && code.key() > self.code.key())
+    }
+
+    /// Whether a code with these `former` ones has replaced the same code as this record's.
+    pub(super) fn is_rival(&self, former: &[Hash]) -> bool {
+        !former.is_empty() && former.last() == self.former.last()
     }
 
     pub(super) fn renewal(&self) -> Renewal {
@@ -70,7 +72,7 @@ impl Record {
     }
 
     pub(super) fn to_text(&self) -> String {
-        let mut lines = vec![self.code.text().to_owned(), format!("id {}", self.id)];
+        let mut lines = vec![self.code.text().to_owned()];
         lines.extend(self.former.iter().map(|key| format!("former {key}")));
         lines.extend(self.removed.iter().map(|machine| format!("removed {machine}")));
         lines.join("\n") + "\n"
@@ -80,13 +82,11 @@ impl Record {
     pub(super) fn parse(text: &str) -> Option<Self> {
         let mut lines = text.lines();
         let code = Code::new(lines.next()?).ok()?;
-        let id = code.key();
-        let mut record = Self::new(code, id);
+        let mut record = Self::new(code);
         for line in lines.filter(|line| !line.trim().is_empty()) {
             let (name, value) = line.split_once(' ')?;
             let value = Hash::from_hex(value)?;
             match name {
-                "id" => record.id = value,
                 "former" => record.former.push(value),
                 "removed" => _ = record.removed.insert(MachineId(value.0)),
                 _ => return None,
@@ -106,15 +106,15 @@ mod tests {
     }
 
     fn first() -> Record {
-        Record::new(Code::generate().unwrap(), Hash([1; 32]))
+        Record::new(Code::generate().unwrap())
     }
 
     #[test]
     fn a_record_survives_as_text() {
         let record = renewed(&renewed(&first()));
         assert!(Record::parse(&record.to_text()) == Some(record.clone()));
-        assert_eq!(Record::parse(record.code.text()).unwrap().id, record.code.key());
-        for damaged in ["", "short", "long enough\nid 12", "long enough\nwhat"] {
+        assert_eq!(Record::parse(record.code.text()).unwrap().code, record.code);
+        for damaged in ["", "short", "long enough\nformer 12", "long enough\nwhat"] {
             assert!(Record::parse(damaged).is_none(), "{damaged}");
         }
     }

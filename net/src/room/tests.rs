@@ -49,13 +49,12 @@ fn a_room_is_made_once_and_privately() {
 fn a_process_follows_into_another_room_only_until_it_has_met_a_member() {
     let home = tempfile::tempdir().unwrap();
     let helper = process(home.path());
-    let mark = helper.marks()[0];
+    let alone = helper.marks()[0];
     process(home.path()).enter(CODE).unwrap();
     helper.follow_file();
-    assert_eq!(
-        (helper.code().unwrap().as_str(), helper.exit(), helper.marks()[0]),
-        (CODE, None, mark)
-    );
+    assert_eq!((helper.code().unwrap().as_str(), helper.exit()), (CODE, None));
+    assert!(!helper.marks().contains(&alone), "what it did alone stays private");
+    let mark = helper.marks()[0];
 
     meet(&helper);
     assert!(process(home.path()).has_members());
@@ -65,6 +64,8 @@ fn a_process_follows_into_another_room_only_until_it_has_met_a_member() {
 
     let later = process(home.path());
     assert!(!later.has_members() && !later.marks().contains(&mark));
+    later.enter(CODE).unwrap();
+    assert_eq!(later.marks(), [mark]);
 }
 
 #[test]
@@ -78,7 +79,7 @@ fn a_new_code_reaches_the_other_processes_and_keeps_the_room() {
     helper.follow_file();
     assert_ne!(helper.code().unwrap(), old);
     assert_eq!(helper.code().unwrap(), remover.code().unwrap());
-    assert_eq!((helper.exit(), helper.marks()[0]), (None, mark));
+    assert!(helper.exit().is_none() && helper.marks().contains(&mark));
     assert!(
         helper.standing().removed.contains(&PEER) && process(home.path()).machines().is_empty()
     );
@@ -104,6 +105,33 @@ fn a_given_secret_is_not_stored_but_its_successor_is() {
     member.adopt(remover.renewal().unwrap());
     let restarted = with_secret(there.path(), "correct horse");
     assert_eq!(restarted.code().unwrap(), remover.code().unwrap());
-    assert_eq!(restarted.marks()[0], member.marks()[0]);
+    assert_eq!(restarted.marks(), member.marks());
     assert_ne!(process(there.path()).code().unwrap(), remover.code().unwrap());
+}
+
+#[test]
+fn a_machine_that_types_the_new_code_learns_the_former_ones() {
+    let [here, there] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let remover = process(here.path());
+    let mark = remover.marks()[0];
+    remover.renew(&[PEER], &[]).unwrap();
+
+    let late = process(there.path());
+    late.enter(&remover.code().unwrap()).unwrap();
+    late.adopt(remover.renewal().unwrap());
+    assert!(process(there.path()).marks().contains(&mark));
+}
+
+#[test]
+fn a_removed_machine_never_uses_the_old_code_again() {
+    let home = tempfile::tempdir().unwrap();
+    let removed = process(home.path());
+    meet(&removed);
+    let old = Code::new(&removed.code().unwrap()).unwrap();
+    removed.be_removed();
+
+    let restarted = process(home.path());
+    assert!(restarted.code().unwrap() != old.text() && !restarted.has_members());
+    assert!(matches!(remember_in(home.path(), old.clone()), Err(RoomError::Removed)));
+    assert!(matches!(load_given(Some(home.path()), old), Err(RoomError::Removed)));
 }

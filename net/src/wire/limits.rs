@@ -40,7 +40,7 @@ pub(crate) const MAX_PARTS: usize = 32;
 /// Bytes of a run's spec, with the names of all its classes.
 pub const MAX_SPEC: usize = 2 * 1024 * 1024;
 
-/// Bytes of an encoded presence. The requests for a run fit, even with the longest allow lists.
+/// Bytes of an encoded presence. The requests for all its runs fit.
 pub(crate) const MAX_PRESENCE: usize = 512 * 1024;
 
 /// Nodes of one endpoint at a time.

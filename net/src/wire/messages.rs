@@ -172,7 +172,7 @@ pub(crate) struct ListedNode {
 
 /// What an endpoint tells a peer about its nodes, whenever that changes.
 ///
-/// Rule: a node comes together with the requests for its run. So a peer knows the allow list before it can fetch anything.
+/// Rule: a node comes together with the requests for its run. So a peer knows that a run is stopped before it joins it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Presence {
     /// Grows with each presence, so that one that was overtaken is ignored.

@@ -30,7 +30,7 @@ pub(crate) enum RoomCommand {
         #[arg(hide = true)]
         misplaced: Vec<String>,
     },
-    /// Forget the room's code, and end this machine's nodes in it
+    /// Forget the room's code. A running `join` ends, and other jobs go on alone
     #[command(after_help = "Example:\n  ffp2p room leave")]
     Leave,
     /// Remove machines at once. All others that answer get a new code

@@ -5,7 +5,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
-use ffp2p_net::{Config, DEFAULT_PORT, Room, lan_address};
+use ffp2p_net::{Config, DEFAULT_PORT, lan_address};
 
 use super::{
     shared::{

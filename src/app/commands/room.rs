@@ -3,10 +3,13 @@
 use std::io::{self, BufRead as _, Read as _};
 
 use console::Term;
-use ffp2p_net::{Config, Room, SECRET_VARIABLE};
+use ffp2p_net::{Room, SECRET_VARIABLE};
 use ffp2p_proto::Hash;
 
-use super::shared::{access::offer_nearby_room, error::CommandError};
+use super::shared::{
+    access::{MISPLACED, offer_nearby_room},
+    error::CommandError,
+};
 use crate::{
     app::{
         cli::{RoomArgs, RoomCommand},
@@ -40,20 +43,25 @@ pub(super) fn run(args: RoomArgs) -> Result<(), CommandError> {
             line(&args.network.room()?.code()?);
             Ok(())
         }
-        Some(RoomCommand::Join { misplaced }) if !misplaced.is_empty() => Err(CommandError::Usage(
-            "other users can read a command line; type `ffp2p room join` alone, and it asks for the code".to_owned(),
-        )),
+        Some(RoomCommand::Join { misplaced }) if !misplaced.is_empty() => {
+            Err(CommandError::Usage(MISPLACED.to_owned()))
+        }
         Some(RoomCommand::Join { .. }) => join(&args),
         Some(RoomCommand::Leave) => {
             let has_left = Room::forget()?;
-            let text = if has_left { "this machine has left its room" } else { "this machine is in no room" };
+            let text = if has_left {
+                "this machine has left its room"
+            } else {
+                "this machine is in no room"
+            };
             say(&args, text);
             Ok(())
         }
         Some(RoomCommand::Remove { machines }) => {
             let env = Env::process();
             let network = args.network.visitor()?;
-            let removal = Online::start(env, &network)?.block_on(remove(env, &network, machines))?;
+            let removal =
+                Online::start(env, &network)?.block_on(remove(env, &network, machines))?;
             print_removal(&args, &removal);
             Ok(())
         }
@@ -79,20 +87,25 @@ fn join(args: &RoomArgs) -> Result<(), CommandError> {
     };
     let room = Room::in_memory(&code)?;
 
-    // Machines may be started in any order, so a code that nobody answers to is remembered too.
     let mut text = "this machine remembers the code".to_owned();
-    Room::remember(&code)?;
     if is_typed {
         let env = Env::process();
-        let network = Config { room: room.clone(), ..args.network.visitor()? };
-        let is_known =
-            Online::start(env, &network)?.block_on(has_members_nearby(env, &network, room))?;
-        text += if is_known {
-            ", and has reached its room"
+        // A damaged file is what this command replaces, so it is not read.
+        let network = args.network.visitor_in(room.clone())?;
+        if Online::start(env, &network)?.block_on(has_members_nearby(env, &network, room))? {
+            text += ", and has reached its room";
+        } else if Room::default().has_members() {
+            return Err(CommandError::Usage(
+                "no other machine answers to that code, so this machine stays in its room; check the code, or type \
+                 `ffp2p room leave` first"
+                    .to_owned(),
+            ));
         } else {
-            ", but no other machine answers to it now; if you mistyped it, type the command again"
-        };
+            // Machines may be started in any order.
+            text += ", but no other machine answers to it now; if you mistyped it, type the command again";
+        }
     }
+    Room::remember(&code)?;
     if Room::default().is_given() {
         text += &format!("; {SECRET_VARIABLE} takes its place while it is set");
     }

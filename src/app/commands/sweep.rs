@@ -1,6 +1,7 @@
 //! `ffp2p sweep`: trains every combination of some settings, with the machines that join, and compares the runs.
 
 use super::shared::{
+    access::{on_leaving_room, show_code},
     best_model,
     checks::thread_count,
     dry_run::check_for_node,
@@ -112,7 +113,8 @@ fn go_online(
     CheckedNode { network, protocol, .. }: CheckedNode,
 ) -> Result<(Network, ffp2p_proto::Config, Online), CommandError> {
     let mut network = node.network.settle(network)?;
-    super::shared::access::show_code(&network.room, node.output.json)?;
+    show_code(&network.room, node.output.json)?;
+    on_leaving_room(&network.room, || ());
     network.name = node.node_name.clone().unwrap_or(network.name);
     let online = Online::start(Env::process(), &network)?;
     Ok((network, ffp2p_proto::Config { audit_seed: private_seed(), ..protocol }, online))

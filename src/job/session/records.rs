@@ -118,7 +118,10 @@ impl<F: Frontend> Session<F> {
             let sweep = Saved::of(&self.env, entry.run, false).and_then(|saved| saved.plan());
             sweep.map_or(*bytes, |plan| plan.checkpoint_bytes())
         });
-        let fits = owed.len() < MAX_RUNS && bytes.fold(0, u64::saturating_add) <= room;
+        // Nobody can come for the models of another room, so they must not use up this one's places.
+        let access = self.network.access_digests();
+        let awaited = owed.iter().filter(|(entry, _)| entry.has_access_among(&access)).count();
+        let fits = awaited < MAX_RUNS && bytes.fold(0, u64::saturating_add) <= room;
         match owed.last() {
             Some((oldest, _)) if !fits => {
                 Err(SessionError::OwesModels { models: owed.len(), oldest: oldest.label() })

@@ -155,10 +155,9 @@ impl Bookkeeper {
         }
 
         let mut followed = self.catalogue.read();
-        let access = Vec::from_iter(self.network.access_digests().iter().map(Hash::to_string));
+        let access = self.network.access_digests();
         followed.entries.retain(|entry| {
-            entry.access.as_ref().is_some_and(|own| access.contains(own))
-                && entry.scope.counts_on(&self.network)
+            entry.has_access_among(&access) && entry.scope.counts_on(&self.network)
         });
         let mut counts = [0; 2];
         followed.entries.retain(|entry| {

@@ -33,7 +33,8 @@ impl Reach {
 
         let locked = lookout.net().report().await.map_or(0, |report| report.locked().len());
         let has_other_version = lookout.discovery().mismatch.is_some();
-        self.refused = self.refused.max(locked + usize::from(has_other_version));
+        // Beyond the members that are missing, they are strangers.
+        self.refused = self.refused.max(locked + usize::from(has_other_version)).min(self.absent());
     }
 
     pub(super) fn has_reached(&self, machine: &String) -> bool {

@@ -59,6 +59,8 @@ pub(crate) async fn remove(
     let present = Vec::from_iter(present.iter().map(|process| process.machine));
     network.room.renew(&removed_ids, &present)?;
     let code = network.room.code()?;
+    // The endpoint drops the confirmations of the former code when it first notices the new one.
+    lookout.net().endpoints().await;
     let confirmed =
         until(&lookout, CONFIRMING, |all| all.iter().all(|process| process.has_new_code)).await;
     lookout.close().await;

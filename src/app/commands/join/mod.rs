@@ -4,14 +4,12 @@ mod frontend;
 mod run_selection;
 mod running;
 
-use std::time::Duration;
-
-use ffp2p_net::{Exit, Room};
 use ffp2p_proto::Config;
 pub(super) use running::{HAS_SIBLINGS, SIBLING};
 
 use self::frontend::Terminal;
 use super::shared::{
+    access::on_leaving_room,
     backbone::may_download,
     checks::thread_count,
     dry_run,
@@ -20,7 +18,7 @@ use super::shared::{
     start_checks::{CheckedNode, check_nodes},
 };
 use crate::{
-    app::{awake::stay_awake_while_busy, cli::JoinArgs, view},
+    app::{awake::stay_awake_while_busy, cli::JoinArgs},
     env::Env,
     job::{
         Job,
@@ -30,8 +28,6 @@ use crate::{
     system::private_seed,
     train::{config::RunConfig, prepare::budget::Budget},
 };
-
-const ROOM_POLL: Duration = Duration::from_millis(500);
 
 pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
     let node = &args.node;
@@ -50,7 +46,8 @@ pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
     if args.stop_on_eof {
         signals.stop_on_eof();
     }
-    stop_on_exit(network.room.clone(), &signals);
+    // A service starts the command again, in whichever room the machine is then.
+    on_leaving_room(&network.room, signals.stopper());
     let site = node.output.site(false)?;
 
     let options = SessionOptions {
@@ -70,26 +67,6 @@ pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
     let session = Session::new(Env::process(), terminal, options, given, network, config)?;
     stay_awake_while_busy();
     session.run()
-}
-
-/// Ends the command once this machine is out of its room, because it then meets nobody. A service starts it again.
-fn stop_on_exit(room: Room, signals: &Signals) {
-    let stop = signals.stopper();
-    std::thread::spawn(move || {
-        let exit = loop {
-            match room.exit() {
-                Some(exit) => break exit,
-                None => std::thread::sleep(ROOM_POLL),
-            }
-        };
-        view::remark(match exit {
-            Exit::Removed => {
-                "a member has removed this machine from the room; `ffp2p room join` takes a new code"
-            }
-            Exit::Left => "this machine has left the room in which this command began",
-        });
-        stop();
-    });
 }
 
 /// Whether the node goes on from run to run, because nothing that was typed belongs to one run.

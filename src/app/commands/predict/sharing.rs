@@ -9,7 +9,7 @@ use crate::{
     app::{
         cli::PredictArgs,
         commands::shared::{
-            access::show_code,
+            access::{on_leaving_room, show_code},
             backbone::to_stderr,
             error::CommandError,
             signals::{self, Signals},
@@ -92,6 +92,7 @@ impl Sharing {
         let mut network = args.network.node()?;
         network.name = args.node_name.clone().unwrap_or(network.name);
         show_code(&network.room, args.json)?;
+        on_leaving_room(&network.room, || ());
         network.check().map_err(NodeError::from)?;
         let runtime = Online::start(env, &network)?;
 

@@ -14,7 +14,7 @@ use std::{
 };
 
 use console::Term;
-use ffp2p_net::{Config, Room, SECRET_VARIABLE};
+use ffp2p_net::{Config, Exit, Room, SECRET_VARIABLE};
 use parking_lot::Mutex;
 
 use super::error::CommandError;
@@ -56,6 +56,10 @@ const MEETING: Duration = Duration::from_secs(5);
 /// Machines dial each other within a second of hearing each other.
 const FIRST_LOOK: Duration = Duration::from_millis(1_500);
 
+/// The error for a code on the command line. It does not repeat the code.
+pub(crate) const MISPLACED: &str =
+    "other users can read a command line; type `ffp2p room join` alone, and it asks for the code";
+
 const POLL: Duration = Duration::from_millis(250);
 
 /// Whether `--secret` was typed at this terminal. A secret from a file is not asked for again, so that no script waits.
@@ -85,6 +89,9 @@ fn read_secret(path: &Path) -> Result<String, CommandError> {
     let why = match read {
         Ok(_) if text.len() as u64 > MAX_FILE => "it is too long".to_owned(),
         Ok(_) => return Ok(text),
+        Err(_) if path.to_str().is_some_and(Room::looks_like_code) => {
+            return Err(CommandError::Usage(MISPLACED.to_owned()));
+        }
         Err(error) => error.to_string(),
     };
     Err(CommandError::Usage(format!("--secret {}: {why}", shown_path(path))))
@@ -287,6 +294,26 @@ pub(crate) async fn own_invitation(
         // The page has ended, or another job is meant.
         Ok(Joinable::Run(_) | Joinable::Preparation(_)) | Err(_) => None,
     }
+}
+
+/// Says so if this machine leaves its room, because the command then meets nobody, and calls `then`.
+pub(crate) fn on_leaving_room(room: &Room, then: impl FnOnce() + Send + 'static) {
+    let room = room.clone();
+    std::thread::spawn(move || {
+        let exit = loop {
+            match room.exit() {
+                Some(exit) => break exit,
+                None => std::thread::sleep(2 * POLL),
+            }
+        };
+        view::remark(match exit {
+            Exit::Removed => {
+                "a member has removed this machine from the room; `ffp2p room join` takes a new code"
+            }
+            Exit::Left => "this machine has left the room in which this command began",
+        });
+        then();
+    });
 }
 
 /// Shows a person the code of a room that has no members yet.

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ffp2p_net::{Config, DEFAULT_PORT, Listen};
+use ffp2p_net::{Config, DEFAULT_PORT, Listen, Room};
 
 use super::error::CommandError;
 use crate::{
@@ -46,8 +46,12 @@ impl NetworkArgs {
         self.node().map(as_visitor)
     }
 
+    pub(crate) fn visitor_in(&self, room: Room) -> Result<Config, CommandError> {
+        self.settle(self.draft(room)?).map(as_visitor)
+    }
+
     pub(crate) fn node(&self) -> Result<Config, CommandError> {
-        self.settle(self.draft()?)
+        self.settle(self.draft(self.room()?)?)
     }
 
     /// Adds the rendezvous folder, this machine's identity and its room to a [draft](Self::draft). It creates them if need be.
@@ -59,10 +63,10 @@ impl NetworkArgs {
     }
 
     /// The settings for which nothing is created.
-    pub(super) fn draft(&self) -> Result<Config, CommandError> {
+    pub(super) fn draft(&self, room: Room) -> Result<Config, CommandError> {
         let at = self.listen()?;
         Ok(Config {
-            room: self.room()?,
+            room,
             name: host_name(),
             swarm: self.swarm.clone(),
             run: None,

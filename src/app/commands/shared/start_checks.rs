@@ -50,7 +50,7 @@ pub(crate) fn check_nodes(
     check_job(job, &args.output, stores, args.network.rendezvous.as_deref())?;
     let protocol = protocol_config(&args.keep)?;
 
-    let network = args.network.draft()?;
+    let network = args.network.draft(args.network.room()?)?;
     network.check().map_err(NodeError::from)?;
     // The page and the node cannot share a port.
     let _page = bind_page(&args.output)?;

@@ -144,6 +144,12 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
+    /// Whether it was shared on a network that has one of these digests.
+    #[cfg(feature = "net")]
+    pub(crate) fn has_access_among(&self, digests: &[Hash]) -> bool {
+        self.access.as_deref().and_then(Hash::from_hex).is_some_and(|own| digests.contains(&own))
+    }
+
     pub(crate) fn new(spec: &Spec, role: Role, scope: Scope) -> Self {
         let start = if initial_weights(spec).is_none() { spec.start.as_ref() } else { None };
         let models = baseline_names(spec).chain(start.and_then(|start| Some(start.blob()?.hash)));
