@@ -34,7 +34,10 @@ fn main() -> ExitCode {
     // Without a command, a person gets the page, and a script gets the help.
     let is_plain = std::env::args_os().len() == 1 && commands::is_started_by_a_person();
     let arguments = std::env::args_os().chain(is_plain.then(|| "open".into()));
-    let cli = Cli::parse_from(with_label_columns(arguments.collect()));
+    let cli = match Cli::try_parse_from(with_label_columns(arguments.collect())) {
+        Ok(cli) => cli,
+        Err(error) => return show(&error),
+    };
     let filter = tracing_subscriber::EnvFilter::try_from_env("FFP2P_LOG")
         .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new(DEFAULT_LOG));
     let log = tracing_subscriber::fmt()
@@ -53,6 +56,17 @@ fn main() -> ExitCode {
             error.report();
             ExitCode::from(error.exit_code())
         }
+    }
+}
+
+/// Prints a usage error or the help. clap itself would report success although the help could not be written.
+fn show(message: &clap::Error) -> ExitCode {
+    match message.print() {
+        Err(error) if !message.use_stderr() && error.kind() != std::io::ErrorKind::BrokenPipe => {
+            view::complain(&format!("standard output: {error}"));
+            ExitCode::FAILURE
+        }
+        Ok(()) | Err(_) => ExitCode::from(u8::try_from(message.exit_code()).unwrap_or(2)),
     }
 }
 

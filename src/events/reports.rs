@@ -268,6 +268,8 @@ pub(crate) enum Report {
         model: String,
         /// Number of test samples.
         samples: u32,
+        /// Whether the model may have been trained on some of them, so that the figures may be too good.
+        may_be_seen: bool,
         /// As in a training.
         softmax_accuracy: f64,
         /// As in a training.
@@ -308,6 +310,8 @@ pub(crate) enum Report {
         task: Task,
         /// Number of test samples.
         samples: u32,
+        /// Whether the model may have been trained on some of them, so that the figures may be too good.
+        may_be_seen: bool,
         /// `r2`, `mae`, `rmse` and the intervals' `coverage`; or `micro_f1`, `macro_f1` and `map`.
         metrics: MetricValues,
         /// The metrics of a constant answer.

@@ -56,13 +56,29 @@ pub(crate) fn write_model_as(
     path: &Path,
     format: FileKind,
 ) -> Result<Option<String>, ModelError> {
-    let content = Content::Model {
+    let content = content_for(model);
+    model.write_through(env, path, format, &[], &|path, fill| write(env, path, content, fill))
+}
+
+/// Copies the file that `model` was read from.
+#[cfg(feature = "cli")]
+pub(crate) fn copy_model(
+    env: &Env,
+    model: &Model,
+    from: &Path,
+    to: &Path,
+) -> Result<(), ModelError> {
+    write(env, to, content_for(model), |file| io::copy(&mut File::open(from)?, file).map(drop))
+        .map_err(|source| ModelError::Io { path: to.display().to_string(), source })
+}
+
+fn content_for(model: &Model) -> Content {
+    Content::Model {
         run: model.spec.run_id(),
         model: model.hash(),
         step: model.step,
         is_finished: model.step >= model.spec.network.steps,
-    };
-    model.write_through(env, path, format, &[], &|path, fill| write(env, path, content, fill))
+    }
 }
 
 /// What a file holds, if ffp2p has written it and nobody has changed it since.

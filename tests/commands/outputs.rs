@@ -168,11 +168,14 @@ fn a_folder_of_data_keeps_its_files_and_takes_new_ones() {
     desk.put("held.csv", "height,width,label\n100,1,fern\n101,2,moss\n");
     symlink("../held.csv", desk.at("split/test.csv")).unwrap();
     desk.succeed("projects add plants t.csv");
+    desk.put("parts/part-1.csv", desk.read("t.csv").unwrap());
+    desk.succeed("predict m.safetensors t.csv --out parts/part-2.csv");
     desk.refuse(
         "this would replace a file of",
         &[
             "eval m.safetensors --data split --worst split/train.csv",
             "eval m.safetensors --data split --confusion held.csv",
+            "eval m.safetensors --data csv:parts --worst parts/part-2.csv",
             "train split --log split/test.csv",
             "predict p.safetensors pets/cat/0.png --data pets --why pets/dog/1.png",
             "projects zip plants own/ffp2p/projects/plants/table.csv",

@@ -19,6 +19,7 @@ fn ignoring(signal: &str, args: &[&str]) -> Command {
     let mut shell = Command::new("sh");
     shell.args(["-c", &format!("trap '' {signal}; exec \"$0\" \"$@\"")]);
     shell.arg(env!("CARGO_BIN_EXE_ffp2p")).args(args).stdin(Stdio::null());
+    shell.env("FFP2P_SECRET", crate::support::SECRET);
     shell
 }
 
@@ -100,7 +101,7 @@ fn on_a_terminal(term: &str, size: &str, args: &[&str]) -> String {
     let mut script = Command::new("script");
     script.args(["-qec", &format!("stty {size}; {command}"), "/dev/null"]);
     script.env("TERM", term).env("FFP2P_LOG", "info").env("NO_COLOR", "1").env_remove("CI");
-    script.stdin(Stdio::null());
+    script.stdin(Stdio::null()).env("FFP2P_SECRET", crate::support::SECRET);
     let output = script.output().expect("util-linux is installed");
     assert!(output.status.success());
     String::from_utf8(output.stdout).unwrap()

@@ -133,7 +133,7 @@ fn a_colleagues_newer_model_does_not_pass_for_ones_own() {
 #[ignore = "long: run by .ci/run"]
 fn a_restarted_helper_gives_the_model_only_to_its_room() {
     let machines = Machines::on_this_host();
-    let in_another_room = |mut command: std::process::Command| {
+    let in_another_room = |mut command: Command| {
         command.env("FFP2P_SECRET", "another room");
         command
     };

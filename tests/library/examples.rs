@@ -48,7 +48,7 @@ pub(crate) fn joining(name: &str, folder: &Path, machine: &str) -> Command {
 /// Runs an example and returns its output.
 fn run(name: &str, files: &[&Path]) -> String {
     let mut example = example(name, MAX_LINES);
-    example.args(files);
+    example.args(files).env("FFP2P_SECRET", crate::support::SECRET);
     let Outcome { code, out, err } = said(example);
     assert_eq!(code, 0, "{name}: {out}\n{err}");
     out

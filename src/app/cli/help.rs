@@ -60,6 +60,10 @@ const FOOTER: &str = "These are the most common flags. Use --help to see all of 
 
 /// Hides the uncommon flags of a command and its subcommands from `-h`.
 pub(super) fn shorten(command: Command) -> Command {
+    // Its `join` is not the command of that name.
+    if command.get_name() == "room" {
+        return command;
+    }
     let Some((_, common)) = COMMON.iter().find(|(name, _)| *name == command.get_name()) else {
         return command.mut_subcommands(shorten);
     };
@@ -109,7 +113,10 @@ mod tests {
                 flags().filter_map(|flag| flag.get_long()).all(|name| long.contains(name)),
                 "{long}"
             );
-            for (_, common) in COMMON.iter().filter(|(name, _)| *name == command.get_name()) {
+            for (_, common) in COMMON
+                .iter()
+                .filter(|(name, _)| *name == command.get_name() && !call.contains("room"))
+            {
                 assert_eq!(shown.len(), common.split(' ').count(), "{call} shows {shown:?}");
             }
         }

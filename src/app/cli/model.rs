@@ -134,6 +134,9 @@ pub struct ExportArgs {
     /// File format [default: by the extension: .onnx, .npz, .html, otherwise safetensors]
     #[arg(long, value_name = "FORMAT")]
     pub(crate) format: Option<FileKind>,
+    /// Copy the model's file as it is, with the metadata that the Python package has added
+    #[arg(long, hide = true, requires = "model", conflicts_with = "format")]
+    pub(crate) verbatim: bool,
     /// Print one JSON object per line
     #[arg(long)]
     pub(crate) json: bool,

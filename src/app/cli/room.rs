@@ -21,7 +21,7 @@ pub struct RoomArgs {
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum RoomCommand {
     /// Print the room's code, also into a pipe
-    #[command(after_help = "Example:\n  ffp2p room code | ssh pc7 ffp2p room join")]
+    #[command(after_help = "Example:\n  ffp2p room code > code.txt")]
     Code,
     /// Enter a room and remember it. The code is asked for, or read from standard input
     #[command(after_help = "Example:\n  ffp2p room join")]

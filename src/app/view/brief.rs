@@ -264,7 +264,7 @@ mod tests {
         let mut brief = Brief::default();
         let shown =
             ["photos", "open"].map(|text| lines_of(&mut brief, Note::about(Topic::Sharing, text)));
-        assert_eq!(shown, [vec![StatusLine::warning("Sharing", "photos")], vec![]]);
+        assert_eq!(shown, [vec![StatusLine::new("Sharing", "photos")], vec![]]);
     }
 
     #[test]

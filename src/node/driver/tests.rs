@@ -35,6 +35,7 @@ async fn node_with(run: Run, settings: Settings) -> Node {
     let network = ffp2p_net::Config {
         listen: ffp2p_net::Listen::At(vec!["127.0.0.1:0".parse().unwrap()]),
         mdns: false,
+        room: ffp2p_net::Room::in_memory("the room of the tests").unwrap(),
         ..ffp2p_net::Config::default()
     };
     let sink = Box::new(|_: &Event| ());

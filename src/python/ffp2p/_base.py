@@ -1,7 +1,6 @@
 """What `Classifier` and `Regressor` share: settings, training, and asking the model."""
 
 import os
-import shutil
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping
@@ -135,13 +134,14 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         check_is_fitted(self)
         path = Path(path).expanduser().absolute()
         with _scratch() as folder:
-            run("export", str(self._write_model(folder)), f"--out={path}")
-        if path.suffix.lower() not in (".onnx", ".npz", ".html", ".htm"):
-            with TemporaryDirectory(prefix=".ffp2p-", dir=path.resolve().parent) as beside:
-                whole = Path(beside, "model")
-                whole.write_bytes(_model_file.with_extras(path.read_bytes(), self._extras()))
-                shutil.copymode(path, whole)
-                whole.replace(path.resolve())
+            model = self._write_model(folder)
+            if path.suffix.lower() in (".onnx", ".npz", ".html", ".htm"):
+                run("export", str(model), f"--out={path}")
+                return
+            whole = folder / "whole.safetensors"
+            run("export", str(model), f"--out={whole}")
+            whole.write_bytes(_model_file.with_extras(whole.read_bytes(), self._extras()))
+            run("export", str(whole), "--verbatim", f"--out={path}")
 
     def _encode_target(self, y: Any, name: str, taken: list[str]) -> tuple[Any, dict[str, pa.Array], dict[str, Any]]:
         """What `_set_model` needs of `y`, its columns, and the settings that describe them."""

@@ -196,6 +196,7 @@ fn report(
         let report = Report::Eval {
             model: hash,
             samples: found.samples,
+            may_be_seen: super::may_be_seen(data),
             softmax_accuracy: softmax,
             goodness_accuracy,
             last_layer_accuracy,

@@ -33,7 +33,7 @@ use crate::{
         assembly::{assemble, run_in_store},
         choice::check_run,
     },
-    store::outputs::write_model_as,
+    store::outputs::{copy_model, write_model_as},
     text::shown_path,
 };
 
@@ -76,7 +76,9 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
             Note::about(Topic::Task, "preparing a head for transformers, which can take minutes"),
         );
     }
-    if let Some(caveat) = write_model_as(env, &model, &args.out, format)? {
+    if let Some(file) = args.model.as_ref().filter(|_| args.verbatim) {
+        copy_model(env, model, file, &args.out)?;
+    } else if let Some(caveat) = write_model_as(env, model, &args.out, format)? {
         view::remark(&caveat);
     }
     if let Some(path) = &args.trained_by {

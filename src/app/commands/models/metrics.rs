@@ -68,6 +68,7 @@ pub(super) fn report(
             model: model.hash().to_string(),
             task: model.spec.task(),
             samples,
+            may_be_seen: super::may_be_seen(data),
             metrics,
             baseline,
             classes: form.names().to_vec(),

@@ -52,7 +52,8 @@ impl Reads {
         let is_among = |endings: &[&str]| endings.iter().any(|it| ending.eq_ignore_ascii_case(it));
         match self {
             Self::All => true,
-            Self::Photos if is_among(&NEVER_PHOTOS) => false,
+            // An earlier output may be a table of samples or labels by now.
+            Self::Data | Self::Photos if is_among(&NEVER_PHOTOS) => matches!(self, Self::Data),
             Self::Data | Self::Photos => !is_among(&NEVER_DATA) && !is_earlier_output(file),
         }
     }

@@ -41,7 +41,7 @@ pub(crate) fn check_nodes(
     stores: &[PathBuf],
 ) -> Result<CheckedNode, CommandError> {
     args.network.check_rendezvous()?;
-    // `up` has checked the files that the user named, and has set the model of its default file aside.
+    // `up` has checked the files for its nodes.
     if job.chosen.is_none() {
         NamedFiles::of_training([job], &args.spec, &args.output)
             .reads_secret(&args.network)

@@ -13,6 +13,7 @@ use super::shared::{
     dry_run,
     error::CommandError,
     event_sinks::event_sinks,
+    named_files::NamedFiles,
     page::serve_while_watched,
     run_notes::RunNotes,
     signals::Signals,
@@ -62,6 +63,10 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     let signals = if args.output.dry_run { None } else { Some(Signals::listen()?) };
     let stores = Vec::from_iter((0..nodes).filter_map(|number| store_of(&args, number)));
     let CheckedNode { network, .. } = check_nodes(&job, &args, &stores)?;
+    if args.output.out.is_none() {
+        let files = NamedFiles::of_training([&job], &args.spec, &args.output);
+        files.writes("--out", [DEFAULT_OUT]).check()?;
+    }
     let Some(signals) = signals else { return run_dry(&args, &job) };
 
     let network = args.network.settle(network)?;
