@@ -8,8 +8,9 @@ use crate::{nodes::adapters::weights_and_photos, support::screen::Screen};
 const DIGITS: &str = "--data digits:2000+200 --layers 784,64 --objective softmax --epochs 4";
 const LOCAL: &str = "--no-mdns --listen 127.0.0.1:0";
 
-/// What depends on the machine's speed.
-const VARYING: [(&str, &str); 6] = [
+/// What depends on the machine's speed. The code is shown only until a member has connected.
+const VARYING: [(&str, &str); 7] = [
+    (r"(?m)^ +Room  .*\n", ""),
     (r"\d+ (s|min)\b( \d+ s\b)?", "[time]"),
     (r" {2,}(\[time\]|AGE)", "  $1"),
     (r"trained \d+ %", "trained [share]"),
@@ -80,7 +81,7 @@ fn two_machines_tune_and_a_third_exports() {
 
     owner.wait_for("safe now");
     let screen = owner.wait_for("Shared with  pc2");
-    assert!(screen.lines().count() <= 9, "{screen}");
+    assert!(screen.lines().filter(|line| !line.contains("is its code")).count() <= 9, "{screen}");
     compare("join-owner", &screen);
     compare("join-helper", &helper.wait_for("safe now"));
     compare("export-wait", &export.end(0));

@@ -60,9 +60,10 @@ fn hybrids_and_goodness_heads_learn_and_are_verified() {
         assert!(last(&continued, "goodness")["layers"][1]["negative"].is_number());
     }
 
-    let continued = "train --json --store=none --data=digits:500+50 --init=model --epochs=1";
-    for head in ["false", "true"] {
-        let changed = run(folder, &format!("{continued} --goodness-head={head} --out=model"));
+    let continued = "train --json --store=none --data=digits:500+50 --epochs=1";
+    for (init, head) in [("model", "false"), ("false", "true")] {
+        let changed =
+            run(folder, &format!("{continued} --init={init} --goodness-head={head} --out={head}"));
         assert_eq!(changed.code, 0, "{}", changed.err);
     }
 }

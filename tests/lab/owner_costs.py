@@ -64,7 +64,8 @@ def measure(stack: ExitStack, options: argparse.Namespace, flags: list[str]) -> 
 
     def start(name: str, niceness: int, *words: str) -> subprocess.Popen[str]:
         shutil.copytree(options.models, homes / name / ".cache/ffp2p/models")
-        env = {"PATH": os.environ["PATH"], "HOME": str(homes / name), "XDG_RUNTIME_DIR": str(homes), "HF_HUB_OFFLINE": "1"}
+        env = {"PATH": os.environ["PATH"], "HOME": str(homes / name), "XDG_RUNTIME_DIR": str(homes), "HF_HUB_OFFLINE": "1",
+               "FFP2P_SECRET": "the room of the lab"}
         command = ["nice", f"-{niceness}", options.program, "join", "--json", "--threads=1", "--no-mdns", *words]
         process = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=env))
         stack.callback(process.kill)

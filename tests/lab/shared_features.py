@@ -25,7 +25,8 @@ def notes(process, words):
 def measure(args, machines, homes, processes):
     def start(number, *words):
         home = homes / str(number)
-        variables = [f"HOME={home}", f"XDG_CACHE_HOME={home}", f"XDG_RUNTIME_DIR={home}", "HF_HUB_OFFLINE=1"]
+        variables = [f"HOME={home}", f"XDG_CACHE_HOME={home}", f"XDG_RUNTIME_DIR={home}", "HF_HUB_OFFLINE=1",
+                     "FFP2P_SECRET=the room of the lab"]
         command = ["env", *variables, args.program, *words, "--json", "--threads=1", "--store=none"]
         processes.append(Process(machines, number, command))
         return processes[-1]

@@ -41,7 +41,8 @@ class Machine:
             shutil.copytree(weights, folder / ".cache/ffp2p/models")
 
     def start(self, command):
-        environment = {"PATH": os.environ["PATH"], "HOME": str(self.folder), "HF_HUB_OFFLINE": "1"}
+        environment = {"PATH": os.environ["PATH"], "HOME": str(self.folder), "HF_HUB_OFFLINE": "1",
+                       "FFP2P_SECRET": "the room of the lab"}
         self.began = time.monotonic()
         self.process = subprocess.Popen(
             ["sh", "-c", f'echo $$ >{self.group}/cgroup.procs; exec "$@"', "sh", *command, "--threads", "1", "--json"],

@@ -47,7 +47,7 @@ def start(stack: ExitStack, home: Path, words: list[str], share: float | None = 
         (group / "cpu.cfs_period_us").write_text(str(int(QUOTA_US / share)))
         (group / "cpu.cfs_quota_us").write_text(str(QUOTA_US))
         words = ["sh", "-c", 'echo $$ >"$0"/cgroup.procs; exec "$@"', str(group), *words]
-    env = {"PATH": os.environ["PATH"], "HOME": str(home), "XDG_RUNTIME_DIR": str(home)}
+    env = {"PATH": os.environ["PATH"], "HOME": str(home), "XDG_RUNTIME_DIR": str(home), "FFP2P_SECRET": "the room of the lab"}
     log = stack.enter_context(home.with_suffix(".log").open("w"))
     process = stack.enter_context(subprocess.Popen([*words, "--threads=1", "--json"], stdout=log, stderr=log, env=env))
     stack.callback(process.kill)

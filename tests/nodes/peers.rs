@@ -36,24 +36,33 @@ fn note(node: &mut Node, says: &[&str]) -> Value {
 fn nodes_of_two_runs_say_what_differs() {
     let folder = tempfile::tempdir().unwrap();
     let network = network(&folder);
-    let mut attic = join(&network, "attic", LONG);
+    // One machine's runs differ on purpose, so each node is a machine of its own.
+    let join = |name: &str, flags: &[&str]| {
+        let own =
+            ["join", "--json", "--store=none", "--placement=single-layer", "--node-name", name];
+        let mut command =
+            crate::support::at_home(&folder.path().join(name), &[&own, flags].concat());
+        command.args(&network);
+        Node::start(command)
+    };
+    let mut attic = join("attic", LONG);
     attic.wait("ready");
-    let mut kitchen = join(&network, "kitchen", &[&LONG[..3], &["--batch-size=25"]].concat());
+    let mut kitchen = join("kitchen", &[&LONG[..3], &["--batch-size=25"]].concat());
     note(
         &mut kitchen,
         &["attic", "--batch-size is 20 there, 25 here", "again with --batch-size 20"],
     );
     note(&mut attic, &["kitchen", "--batch-size is 25 there, 20 here"]);
     let data = ["--data=digits:401+50", LONG[1], LONG[2], LONG[3], "--lr=0.5"];
-    let mut cellar = join(&network, "cellar", &data);
+    let mut cellar = join("cellar", &data);
     let says = ["attic", "--lr is 0.01 there, 0.5 here", "400 images there, 401 here"];
     let advice = "again with --data digits:400+50 and without --lr";
     note(&mut cellar, &[&says[..], &[advice]].concat());
     // Each run once, however many train it.
-    let mut second = join(&network, "second", &data);
+    let mut second = join("second", &data);
     second.wait_for("the other node of its run", |event| event["state"] == "joined");
     note(&mut attic, &["401 images there, 400 here"]);
-    let mut third = join(&network, "third", &[&LONG[..3], &["--batch-size=10"]].concat());
+    let mut third = join("third", &[&LONG[..3], &["--batch-size=10"]].concat());
     third.wait("ready");
     let mut told = 0;
     attic.wait_for("the third run", |event| {

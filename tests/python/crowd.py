@@ -22,7 +22,7 @@ RUN = ["--data=digits:19200+500", "--objective=softmax", "--layers=784,512,512,5
 
 def start(stack, command, home, number, events):
     os.mkdir(home)
-    environment = {"PATH": os.environ["PATH"], "HOME": home}
+    environment = {"PATH": os.environ["PATH"], "HOME": home, "FFP2P_SECRET": "the room of the lab"}
     words = [*command, "--threads=1", "--json"]
     node = stack.enter_context(subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, env=environment))
     stack.callback(node.kill)

@@ -64,6 +64,7 @@ def model(*command):
 
 def set_up(work, native, static, arm, windows):
     """The command that starts each system's program."""
+    os.environ["FFP2P_SECRET"] = "the room of the test"
     os.environ.update(HOME=str(work), TMPDIR=str(work), WINEPREFIX=str(work / "wine"), WINEDEBUG="-all", WINEDLLOVERRIDES="mscoree,mshtml=")
     for name in [it for it in os.environ if it.startswith("XDG_")]:
         del os.environ[name]

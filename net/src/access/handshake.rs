@@ -111,12 +111,13 @@ impl Handshake {
 /// Interprets a Noise failure. If the keys differ, the dialer gets a decryption error. The listener only sees the
 /// connection close, as it would with a busy peer.
 fn classify(error: noise::Error, listens: bool) -> HandshakeError {
-    match &error {
-        noise::Error::Io(cause) if !listens && is_wrong_key(cause) => Rejection::OtherRoom.into(),
-        noise::Error::Io(cause) if listens && CLOSED_BY_PEER.contains(&cause.kind()) => {
-            Rejection::HungUp.into()
-        }
-        _ => error.into(),
+    let noise::Error::Io(cause) = &error else { return error.into() };
+    if !listens && is_wrong_key(cause) {
+        Rejection::OtherRoom.into()
+    } else if listens && CLOSED_BY_PEER.contains(&cause.kind()) {
+        Rejection::HungUp.into()
+    } else {
+        error.into()
     }
 }
 

@@ -152,10 +152,12 @@ pub(crate) async fn survey(lookout: &Lookout, network: &Config) -> Survey {
 
     let report = jobs.report.as_ref();
     for (at, why) in report.iter().flat_map(|report| &report.refused) {
-        let (version, name) = match why {
-            Refusal::OtherVersion { version, name } => (Some(version.clone()), name.clone()),
-            Refusal::Handshake(Rejection::OtherVersion) => (None, None),
-            _ => continue,
+        let (version, name) = if let Refusal::OtherVersion { version, name } = why {
+            (Some(version.clone()), name.clone())
+        } else if *why == Refusal::Handshake(Rejection::OtherVersion) {
+            (None, None)
+        } else {
+            continue;
         };
         let unknown = Member::unknown(name.unwrap_or_else(|| at.clone()), State::OtherVersion);
         members.push(Member { address: at.parse().ok(), version, ..unknown });

@@ -105,9 +105,9 @@ fn choose(members: &[Member], asked: &str) -> Result<usize, JoinError> {
         if members.iter().any(has_name) { &has_name } else { &has_id };
 
     let list = |members: &mut dyn Iterator<Item = &Member>| {
-        let label = |member: &Member| match member.state {
-            State::Absent => format!("{}, which does not answer", member.label()),
-            _ => member.label(),
+        let label = |member: &Member| {
+            let absent = if member.state == State::Absent { ", which does not answer" } else { "" };
+            format!("{}{absent}", member.label())
         };
         Vec::from_iter(members.map(label)).join("; ")
     };

@@ -111,10 +111,15 @@ fn ask_for_secret() -> Result<Room, CommandError> {
     let mut attempts = 0;
     loop {
         let typed = terminal.write_str(&question).and_then(|()| terminal.read_secure_line());
-        let typed = typed.map_err(|error| match error.kind() {
-            io::ErrorKind::Interrupted => CommandError::Interrupted,
-            _ => CommandError::Failed(format!("no secret can be typed here: {error}")),
-        })?;
+        let typed = match typed {
+            Ok(typed) => typed,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {
+                return Err(CommandError::Interrupted);
+            }
+            Err(error) => {
+                return Err(CommandError::Failed(format!("no secret can be typed here: {error}")));
+            }
+        };
         attempts += 1;
         match Room::with_code(&typed) {
             Err(error) if !typed.is_empty() && attempts < MAX_TYPED => {

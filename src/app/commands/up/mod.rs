@@ -61,12 +61,7 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
     // A wrong spec is reported once, here, not by every node.
     let job = args.job(args.spec.clone().read()?);
     let signals = if args.output.dry_run { None } else { Some(Signals::listen()?) };
-    let stores = Vec::from_iter((0..nodes).filter_map(|number| store_of(&args, number)));
-    let CheckedNode { network, .. } = check_nodes(&job, &args, &stores)?;
-    if args.output.out.is_none() {
-        let files = NamedFiles::of_training([&job], &args.spec, &args.output);
-        files.writes("--out", [DEFAULT_OUT]).check()?;
-    }
+    let network = check_flags(&job, &args, nodes)?;
     let Some(signals) = signals else { return run_dry(&args, &job) };
 
     let network = args.network.settle(network)?;
@@ -134,6 +129,21 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
         serve_while_watched(&site, &signals, is_wanted, "where you can try the model");
     }
     Ok(())
+}
+
+/// Returns the draft of the nodes' network.
+fn check_flags(
+    job: &Job,
+    args: &NodeArgs,
+    nodes: usize,
+) -> Result<ffp2p_net::Config, CommandError> {
+    let stores = Vec::from_iter((0..nodes).filter_map(|number| store_of(args, number)));
+    let CheckedNode { network, .. } = check_nodes(job, args, &stores)?;
+    if args.output.out.is_none() {
+        let files = NamedFiles::of_training([job], &args.spec, &args.output);
+        files.writes("--out", [DEFAULT_OUT]).check()?;
+    }
+    Ok(network)
 }
 
 fn run_dry(args: &NodeArgs, job: &Job) -> Result<(), CommandError> {
