@@ -96,7 +96,7 @@ fn several_runs_are_listed_and_one_is_chosen_by_name() {
     let Outcome { code, out, .. } = said(machines.command(2, &["runs"]));
     assert_eq!(code, 0);
     let lines: Vec<&str> = out.lines().filter(|line| line.contains("digits")).collect();
-    assert!(lines.len() == 2 && lines.iter().all(|line| line.contains("1 peer; open")), "{out}");
+    assert!(lines.len() == 2 && lines.iter().all(|line| line.ends_with("1 peer")), "{out}");
     let mut third = machines.join(2, &["--run=dogs", "--nice"]);
     let ready = third.wait("ready");
     dogs.wait_for("third", |event| event["event"] == "peer" && event["peer"] == ready["peer"]);

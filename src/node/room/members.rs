@@ -1,18 +1,25 @@
 //! The machines of the room, and what each of them does.
 
-use std::{collections::BTreeMap, net::IpAddr};
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    time::{Duration, Instant},
+};
 
 use ffp2p_net::{Config, MachineId, PeerInfo, Refusal, Rejection, Resources};
+use tokio::time::sleep;
 
 use crate::node::{
-    joining::{
-        discovery::{Discovery, LISTEN_TIME},
-        network::resources,
-    },
-    lifecycle::lookout::Lookout,
+    joining::{discovery::Discovery, network::resources},
+    lifecycle::lookout::{Lookout, TICK},
 };
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// Longer than the pause between two dials of one peer.
+const QUIET: Duration = Duration::from_millis(2_500);
+
+const MAX_CONNECTING: Duration = Duration::from_secs(20);
 
 /// The digits by which a user names a machine.
 const SHORT_ID: usize = 8;
@@ -86,10 +93,11 @@ impl Member {
 
     /// What keeps it from helping, and what to do about that.
     pub(crate) fn remedy(&self) -> Option<String> {
-        let version = self.version.as_deref().unwrap_or("another version");
+        let version =
+            self.version.as_ref().map(|version| format!(" ({version})")).unwrap_or_default();
         match self.state {
             State::OtherVersion => Some(format!(
-                "{} has ffp2p {version}, and this machine {VERSION}; install the same on both, as `ffp2p invite` does",
+                "{} has another ffp2p{version} than this machine ({VERSION}); install the same on both, as `ffp2p invite` does",
                 self.name
             )),
             State::Paused => {
@@ -126,9 +134,25 @@ pub(crate) struct Survey {
     pub(crate) outsiders: Vec<String>,
 }
 
+/// Waits until no further process connects. On a busy network, a large room takes longer than a small one.
+async fn until_all_are_connected(lookout: &Lookout) {
+    let began = Instant::now();
+    let mut last_arrival = began;
+    let mut most = 0;
+    while last_arrival.elapsed() < QUIET && began.elapsed() < MAX_CONNECTING {
+        sleep(TICK).await;
+        let connected = lookout.net().endpoints().await.map_or(0, |all| all.len());
+        if connected > most {
+            most = connected;
+            last_arrival = Instant::now();
+        }
+    }
+}
+
 /// Listens for a few seconds.
 pub(crate) async fn survey(lookout: &Lookout, network: &Config) -> Survey {
-    let jobs = lookout.listen(LISTEN_TIME, LISTEN_TIME).await;
+    until_all_are_connected(lookout).await;
+    let jobs = lookout.listen(2 * TICK, 2 * TICK).await;
     let own = network.machine.id();
     let mut processes = BTreeMap::from([(own, Vec::new())]);
     for process in lookout.net().endpoints().await.unwrap_or_default() {
