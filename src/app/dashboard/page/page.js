@@ -122,6 +122,8 @@ stayPresent(async () => {
   clearInterval(sweepTimer);
   if (await turnsToSweep()) return false;
   if (!isReplay && link !== 'file') await stream.finish();
+  // The last frame must not wait for a timer, which a hidden tab holds back.
+  redraw();
   return true;
 });
 darkness.addEventListener('change', () => redraw());
