@@ -186,14 +186,6 @@ impl Room {
         as_generated(text).is_some()
     }
 
-    /// A code that no room has.
-    ///
-    /// # Errors
-    /// If the system gives no random numbers.
-    pub fn new_code() -> Result<String, RoomError> {
-        Ok(Code::generate()?.text().to_owned())
-    }
-
     /// A new code for an invitation. A machine can enter its room, but never remembers it.
     ///
     /// # Errors
