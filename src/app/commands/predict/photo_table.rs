@@ -11,6 +11,7 @@ use std::{
 use ffp2p_files::{atomic_file::folder_of, output_file};
 
 use crate::{
+    cache::files::read_at_most,
     data::Spreadsheet,
     env::Env,
     store::outputs::{self, Content},
@@ -46,16 +47,20 @@ pub(super) fn unfinished_path(out: &Path) -> PathBuf {
     out.with_extension("unfinished.csv")
 }
 
-fn create(out: &Path) -> io::Result<File> {
+/// `header` is the file's first line. A file that begins otherwise is the user's own, and is kept.
+fn create(out: &Path, header: &[u8]) -> io::Result<File> {
+    let path = unfinished_path(out);
     let mut named = None;
-    let created = output_file::replace_with(&unfinished_path(out), |file| {
+    let open = |file: &mut File| {
         // The answers are as private here as they will be there. Some file systems have no modes.
         drop(fs::metadata(out).and_then(|out| file.set_permissions(out.permissions())));
         named = Some(file.try_clone()?);
         Ok(())
-    });
+    };
+    let is_foreign = || !read_at_most(&path, header.len() as u64).is_ok_and(|it| it == header);
+    let created = output_file::replace_keeping(&path, open, is_foreign);
     match (created, named) {
-        (Ok(()), Some(file)) => Ok(file),
+        (Ok(_), Some(file)) => Ok(file),
         // The name matters only after an interruption.
         _ => tempfile::tempfile_in(folder_of(out)),
     }
@@ -128,11 +133,13 @@ impl PhotoTable {
             return unfinished;
         }
 
-        let (mut file, start) = match &self.out {
-            Some(out) => (create(out)?, Spreadsheet::new(b',')),
-            None => (tempfile::tempfile()?, Spreadsheet::continued(b',')),
+        let start = if self.out.is_some() { Spreadsheet::new } else { Spreadsheet::continued };
+        let header = encoded(start(b','), &self.header);
+        let mut file = match &self.out {
+            Some(out) => create(out, &header)?,
+            None => tempfile::tempfile()?,
         };
-        file.write_all(&encoded(start, &self.header))?;
+        file.write_all(&header)?;
         Ok(file)
     }
 
@@ -210,6 +217,19 @@ mod tests {
             table.finish(&out).unwrap();
             let written = fs::read_to_string(&out).unwrap();
             assert_eq!(written, format!("\u{feff}file,prediction\n{name},cat\n"));
+        }
+    }
+
+    #[test]
+    fn only_the_users_own_file_under_the_unfinished_name_is_kept() {
+        for (before, is_kept) in [("my,notes\n", true), ("\u{feff}file,prediction\na,cat\n", false)]
+        {
+            let folder = tempfile::tempdir().unwrap();
+            let out = folder.path().join("a.csv");
+            fs::write(unfinished_path(&out), before).unwrap();
+            table(&out).finish(&out).unwrap();
+            let kept = fs::read_to_string(out.with_extension("unfinished.csv.old"));
+            assert_eq!(kept.ok().as_deref(), is_kept.then_some(before));
         }
     }
 
