@@ -277,7 +277,7 @@ fn kept_runs_are_told_apart_and_removed_together() {
 }
 
 #[test]
-fn up_keeps_the_model_of_another_run() {
+fn up_keeps_a_model_that_no_run_gives_back() {
     let folder = tempfile::tempdir().unwrap();
     let read = |name: &str| fs::read(folder.path().join(name)).ok();
     let up = |seed| {
@@ -287,7 +287,9 @@ fn up_keeps_the_model_of_another_run() {
         assert_eq!(said(command).code, 0);
         read("model.safetensors")
     };
-    let first = up("--seed=1");
+    // Another file stands for a model whose run is gone.
+    let first = Some(b"trained elsewhere".to_vec());
+    fs::write(folder.path().join("model.safetensors"), "trained elsewhere").unwrap();
     assert_eq!(up("--seed=2"), up("--seed=2"));
     assert_eq!((read("model.safetensors.old"), read("model.safetensors.old2")), (first, None));
 }

@@ -3,9 +3,7 @@
 mod event_merger;
 mod nodes;
 
-use std::path::{Path, PathBuf};
-
-use ffp2p_files::output_file;
+use std::path::Path;
 
 use super::shared::{
     access::show_code,
@@ -24,7 +22,7 @@ use crate::{
     env::Env,
     events::{EventSink, notes::note},
     job::{Job, Mode, PreparedJob, check_out},
-    model::{Model, Which},
+    model::Which,
     node::{
         Control,
         joining::network::{check_identity, machine_identity, runtime},
@@ -80,7 +78,8 @@ pub(super) fn run(args: UpArgs) -> Result<(), CommandError> {
         runtime.block_on(async { job.prepare(env, Mode::Children(&network), &mut *sink) })?;
     let spec = run.spec.clone();
     if args.output.out.is_none() {
-        args.output.out = Some(default_out(&spec, &mut *sink)?);
+        check_default_out(&spec)?;
+        args.output.out = Some(DEFAULT_OUT.into());
     }
     report_duration(env, &mut *sink, &run, Pool::default_threads(1));
     if let Some(exposure) = exposure_note(&spec) {
@@ -168,29 +167,6 @@ fn node_flags(given: &RunConfig, spec: &Spec, is_apart: bool) -> Vec<String> {
 fn check_default_out(spec: &Spec) -> Result<(), CommandError> {
     check_out(Some(Path::new(DEFAULT_OUT)), spec, Which::Best)
         .map_err(|error| CommandError::Failed(error.to_string()))
-}
-
-/// Prepares the file for the model if `--out` is missing.
-fn default_out(spec: &Spec, sink: &mut dyn EventSink) -> Result<PathBuf, CommandError> {
-    check_default_out(spec)?;
-    back_up_other_model(spec, sink).map_err(|error| {
-        CommandError::Failed(format!("{DEFAULT_OUT}: {error}; name another file with --out"))
-    })?;
-    Ok(DEFAULT_OUT.into())
-}
-
-/// Copies the default file aside, unless it holds this run's model.
-fn back_up_other_model(spec: &Spec, sink: &mut dyn EventSink) -> std::io::Result<()> {
-    let path = Path::new(DEFAULT_OUT);
-    if path.exists() && !Model::load(path).is_ok_and(|model| model.spec == *spec) {
-        let backup = output_file::backup_name(path)?;
-        std::fs::copy(path, &backup)?;
-        note(
-            sink,
-            format!("{DEFAULT_OUT} is from another run, and is kept as {}", backup.display()),
-        );
-    }
-    Ok(())
 }
 
 fn obey(control: Control, stops: u32, nodes: &mut Nodes) {
