@@ -36,7 +36,9 @@ fn main() -> ExitCode {
     let arguments = std::env::args_os().chain(is_plain.then(|| "open".into()));
     let cli = match Cli::try_parse_from(with_label_columns(arguments.collect())) {
         Ok(cli) => cli,
-        Err(error) => return show(&error),
+        Err(error) => {
+            return commands::misplaced_code(&error).map_or_else(|| show(&error), |it| fail(&it));
+        }
     };
     let filter = tracing_subscriber::EnvFilter::try_from_env("FFP2P_LOG")
         .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new(DEFAULT_LOG));
@@ -52,11 +54,13 @@ fn main() -> ExitCode {
     }
     match commands::run(cli.command) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            error.report();
-            ExitCode::from(error.exit_code())
-        }
+        Err(error) => fail(&error),
     }
+}
+
+fn fail(error: &commands::CommandError) -> ExitCode {
+    error.report();
+    ExitCode::from(error.exit_code())
 }
 
 /// Prints a usage error or the help. clap itself would report success although the help could not be written.

@@ -38,6 +38,8 @@ fn a_locked_run_is_there_for_those_who_have_its_secret() {
         ("", &["join", "--secret"], "no terminal to type it at"),
         ("", &["join", "--secret=/nowhere"], "--secret /nowhere: "),
         ("", &["room", "join", SECRET], "other users can read a command line"),
+        ("", &["join", "--secret", "k7m2-9xqd-4hwp"], "other users can read a command line"),
+        ("", &["room", "k7m2-9xqd-4hwp"], "other users can read a command line"),
         ("", &["room", "join"], "no code was given"),
     ] {
         let Outcome { code, out, err } = said(with(secret, &meet, words));

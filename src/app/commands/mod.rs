@@ -27,7 +27,7 @@ mod up;
 #[doc(hidden)]
 pub use super::child_process::is_started_by_a_loader;
 pub use open::is_started_by_a_person;
-pub use shared::error::CommandError;
+pub use shared::{access::misplaced_code, error::CommandError};
 
 use crate::app::{
     awake::{Awake, stay_awake_while_busy},

@@ -13,6 +13,7 @@ use std::{
     time::Duration,
 };
 
+use clap::error::ContextKind;
 use console::Term;
 use ffp2p_net::{Config, Exit, Room, SECRET_VARIABLE};
 use parking_lot::Mutex;
@@ -24,7 +25,7 @@ use crate::{
         dashboard::home::together::saved_code,
         view::{
             self, keyboard,
-            layout::{self, StatusLine},
+            layout::{self, StatusLine, capitalised},
         },
     },
     env::Env,
@@ -66,6 +67,12 @@ const POLL: Duration = Duration::from_millis(250);
 static IS_TYPED: AtomicBool = AtomicBool::new(false);
 
 static DECLINED: Mutex<BTreeSet<IpAddr>> = Mutex::new(BTreeSet::new());
+
+/// The error for a code among the arguments. That of the parser would repeat it.
+pub fn misplaced_code(error: &clap::Error) -> Option<CommandError> {
+    let stray = error.get(ContextKind::InvalidArg).or(error.get(ContextKind::InvalidSubcommand))?;
+    Room::looks_like_code(&stray.to_string()).then(|| CommandError::Usage(MISPLACED.to_owned()))
+}
 
 impl NetworkArgs {
     /// The room that the flags name. Nothing is created yet. It asks if `--secret` names no file.
@@ -189,11 +196,6 @@ async fn ask_for_code(
         });
     }
     Ok(false)
-}
-
-fn capitalised(text: &str) -> String {
-    let (first, rest) = text.split_at_checked(1).unwrap_or(("", text));
-    first.to_uppercase() + rest
 }
 
 async fn until_members(room: &Room) {

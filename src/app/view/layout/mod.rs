@@ -41,8 +41,12 @@ pub(crate) fn field(name: &str, width: usize, text: &str) {
     if !is_terminal() {
         return line(&format!("{name:width$}{text}"));
     }
-    let (first, rest) = name.split_at_checked(1).unwrap_or_default();
-    StatusLine::new(&(first.to_uppercase() + rest), text).print();
+    StatusLine::new(&capitalised(name), text).print();
+}
+
+pub(crate) fn capitalised(text: &str) -> String {
+    let (first, rest) = text.split_at_checked(1).unwrap_or(("", text));
+    first.to_uppercase() + rest
 }
 
 /// A label at the left margin, and text that wraps beside it.
