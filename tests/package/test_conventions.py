@@ -1,11 +1,15 @@
 """scikit-learn's conventions."""
 
 import pickle
+from copy import deepcopy
 
 import numpy as np
+import pandas as pd
 import pytest
 from sklearn.base import clone
 from sklearn.datasets import load_iris
+from sklearn.ensemble import BaggingClassifier
+from sklearn.metrics import get_scorer
 from sklearn.model_selection import GridSearchCV
 from sklearn.pipeline import make_pipeline
 from sklearn.preprocessing import StandardScaler
@@ -53,3 +57,57 @@ def test_flags_are_parameters():
 def test_a_setting_may_be_spelt_as_its_flag():
     model = ffp2p.Regressor(**{"date-order": "dmy"}).set_params(**{"head-lr": 0.1})
     assert repr(clone(model)) == "Regressor(date_order='dmy', head_lr=0.1)"
+
+
+def test_numbered_classes_of_a_file_are_sorted_also_in_old_pickles_and_files():
+    codes = np.arange(240) % 12
+    frame = pd.DataFrame(np.random.default_rng(0).normal(size=(240, 12)) + 30 * np.eye(12)[codes]).add_prefix("x")
+    model = ffp2p.Classifier(epochs=30).fit(frame, codes.astype(str))
+    assert model.classes_.tolist() == sorted(map(str, range(12)))
+
+    # A model of a folder has its numbered classes in the order of their text.
+    old = deepcopy(model)
+    old._labels.classes = old.classes_ = model.classes_.astype(int)
+    old.save("old.safetensors")
+    for sorted_again in (pickle.loads(pickle.dumps(old)), ffp2p.load("old.safetensors")):
+        assert sorted_again.classes_.tolist() == list(range(12))
+        assert get_scorer("roc_auc_ovr")(sorted_again, frame, codes) == sorted_again.score(frame, codes) == 1
+
+
+def test_probabilities_add_up_as_doubles():
+    X, y = load_iris(return_X_y=True)
+    model = ffp2p.Classifier(epochs=3).fit(X, y)
+    probabilities = model.predict_proba(X)
+    assert abs(probabilities.sum(axis=1) - 1).max() < 1e-15
+    assert np.array_equal(model.predict_frame(X).confidence, probabilities.max(axis=1))
+
+
+def test_whole_numbers_may_be_floats():
+    X, y = load_iris(return_X_y=True)
+    whole = ffp2p.Classifier(epochs=3, batch_size=16, layers=[4, 8], random_state=2, n_jobs=1)
+    floats = ffp2p.Classifier(epochs=3.0, batch_size=np.float32(16), layers=np.array([4.0, 8]), random_state=2.0, n_jobs=1.0)
+    assert floats.fit(X, y).model_hash_ == whole.fit(X, y).model_hash_
+    with pytest.raises(ffp2p.SettingsError, match="2.5"):
+        whole.set_params(epochs=2.5).fit(X, y)
+
+
+def test_a_sweep_leaves_the_settings_of_its_winner():
+    X, y = load_iris(return_X_y=True)
+    model = ffp2p.Classifier(epochs=20, lr=0.1, seed=1)
+    best = model.sweep(X, y, lr=[1e-7, 0.01], ignore=[[0], [0, 1]], random_state=[2**24, 2**24 + 1]).iloc[0]
+    assert model.best_params_ == {"lr": best.lr, "ignore": best.ignore, "random_state": best.seed}
+    assert best.ignore in ([0], [0, 1])
+    expected = ffp2p.Classifier(epochs=20, **model.best_params_).fit(X, y).model_hash_
+    assert clone(model).fit(X, y).model_hash_ == model.fit(X, y).model_hash_ == expected
+    assert not hasattr(model, "best_params_")
+
+
+def test_weights_are_refused_and_ensembles_do_without_them():
+    X, y = load_iris(return_X_y=True)
+    with pytest.raises(ffp2p.SettingsError, match="sample_weight.*balance=True"):
+        ffp2p.Classifier().fit(X, y, sample_weight=np.ones(150))
+    with pytest.raises(ffp2p.SettingsError, match="class_weight.*balance=True"):
+        ffp2p.Classifier(class_weight="balanced").fit(X, y)
+    with pytest.raises(TypeError, match="epochs"):
+        ffp2p.Classifier().fit(X, y, epochs=3)
+    BaggingClassifier(ffp2p.Classifier(epochs=1, class_weight=None), n_estimators=2).fit(X, y)

@@ -8,6 +8,7 @@ import numpy as np
 import onnxruntime
 import pandas as pd
 import polars as pl
+import pyarrow as pa
 import pytest
 from PIL import Image
 
@@ -122,6 +123,41 @@ def test_columns_may_have_any_names():
     changed = X.copy()
     changed[:, 2:4] = 0
     assert np.array_equal(blind.predict_proba(X), blind.predict_proba(changed))
+
+
+def test_every_table_with_names_is_matched_by_them():
+    X, codes = clusters(3)
+    frame = pd.DataFrame(X, columns=["a", "b", "c"])
+    model = ffp2p.Classifier(epochs=3).fit(frame, codes)
+    swapped = pa.table(frame[["c", "a", "b"]])
+    for table in (swapped, swapped.to_batches()[0], swapped.to_reader(), frame[["c", "a", "b"]].to_records(index=False)):
+        assert np.array_equal(model.predict_proba(table), model.predict_proba(frame))
+
+
+@pytest.mark.parametrize("kind", [ffp2p.Classifier, ffp2p.Regressor])
+def test_numbers_that_arrow_lacks_are_converted(kind):
+    X, codes = clusters(2)
+    X = (X * 10).astype(int)
+    expected = kind(epochs=1).fit(X, codes).model_hash_
+    frame = pd.DataFrame(X).add_prefix("x")
+    for samples, y in [
+        (X.astype(">i4"), codes.astype(">i2")),
+        (frame.astype(">i8"), pd.Series(codes.astype(">i8"))),
+        (pl.from_pandas(frame).cast(pl.Int128), pl.Series(codes).cast(pl.Int128)),
+    ]:
+        assert kind(epochs=1).fit(samples, y).model_hash_ == expected
+    hashes = {kind(epochs=1).fit(X.astype(wide), codes.astype(wide)).model_hash_ for wide in (float, np.longdouble, ">f8")}
+    assert len(hashes) == 1
+
+
+def test_what_cannot_be_stored_is_a_data_error():
+    X, codes = clusters(2)
+    for samples in (pd.DataFrame(index=range(90)), pl.DataFrame(), pd.DataFrame({"a": [{}] * 90})):
+        with pytest.raises(ffp2p.DataError):
+            ffp2p.Classifier().fit(samples, codes)
+    for rows in ([["a", np.nan], ["b"]], [["a", None], ["b", pd.NA]], [["a"], [float("nan")]], [{"a", np.nan}, {"b"}]):
+        with pytest.raises(ffp2p.DataError, match="NaN"):
+            ffp2p.Classifier().fit(X, rows * 45)
 
 
 def test_bins_are_categories():

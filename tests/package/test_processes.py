@@ -57,6 +57,13 @@ def test_warnings_name_the_caller_and_come_once_for_a_column(houses):
         ffp2p.Regressor(epochs=1, ignore="street").fit(X.assign(id=range(300), same=1), houses.price)
 
 
+def test_a_warning_has_no_escape_codes(houses):
+    X = houses[["area"]].assign(**{"\x1b[2J": [f"code{at}" for at in range(300)]})
+    with pytest.warns(ffp2p.Ffp2pWarning, match=r"does not read \\x1b\[2J") as caught:
+        ffp2p.Regressor(epochs=1).fit(X, houses.price)
+    assert not any("\x1b" in str(warning.message) for warning in caught)
+
+
 def test_progress_is_one_line(capsys):
     ffp2p.Classifier(verbose=True, **LONG).fit(DIGITS)
     said = capsys.readouterr().err
@@ -95,6 +102,26 @@ def test_the_program_ends_when_python_is_killed():
         ended = os.pidfd_open(int(program))
         python.kill()
     assert select.select([ended], [], [], 60)[0]
+
+
+def test_the_program_ends_although_a_fork_outlives_python():
+    script = f"""if True:
+        import os, sys, ffp2p
+        def fork(event):
+            if event["event"] == "ready" and os.fork() == 0:
+                print(os.getpid())
+                sys.stdin.read()
+                os._exit(0)
+        ffp2p.Classifier(epochs=99999, callback=fork).fit("{DIGITS}")
+    """
+    variables = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), "TMPDIR": os.getcwd()}
+    pipe = subprocess.PIPE
+    with subprocess.Popen([sys.executable, "-uc", script], stdin=pipe, stdout=pipe, env=variables, text=True) as python:
+        fork = python.stdout.readline().strip()
+        [program] = set(children(python.pid)) - {fork}
+        ended = os.pidfd_open(int(program))
+        python.kill()
+        assert select.select([ended], [], [], 60)[0]
 
 
 def test_a_secret_is_in_no_text_or_pickle():

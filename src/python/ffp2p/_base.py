@@ -27,6 +27,7 @@ from ._watcher import Watcher
 # These flags belong to the calls themselves.
 RESERVED = ("data", "out", "json", "dry_run", "vary", "alone")
 NETWORK_SETTINGS = ("peer", "swarm", "no_mdns", "rendezvous", "listen")
+WEIGHTS = ("sample_weight", "class_weight")
 ALLOW_IS_GONE = (
     "`allow` is gone, and this would share with the whole room; remove the other machines with `ffp2p room remove`, "
     "then call set_params(allow=None)"
@@ -100,27 +101,42 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         tags.input_tags.allow_nan = tags.input_tags.sparse = tags.input_tags.string = True
         return tags
 
-    def fit(self, X: Any, y: Any = None) -> Self:
+    def fit(self, X: Any, y: Any = None, **unsupported: Any) -> Self:
         """Trains on an array, a frame, texts or the paths of photos, with `y`. A file or a folder brings its own labels."""
+        # If the signature named `sample_weight`, ensembles such as bagging would rely on it.
+        _refuse_weights(unsupported)
+        if others := [name for name in unsupported if name not in WEIGHTS]:
+            raise TypeError(f"fit() got an unexpected keyword argument {others[0]!r}; give settings to the estimator")
         self._train(X, y, None)
         return self
 
     def sweep(self, X: Any, y: Any = None, **vary: Any) -> pd.DataFrame:
-        """Trains each combination, as in `lr=[0.001, 0.003], seed=range(3)`, and keeps the best model.
+        """Trains each combination, as in `lr=[0.001, 0.003], seed=range(3)`, and keeps the best model and its settings.
 
         Returns a row for each run, the best first. `validation` has chosen the winner, so only `test` is its fair score.
         """
+        vary = {_keyword(name): values for name, values in vary.items()}
         _refuse_secret(vary)
-        if "random_state" in vary:
+        _refuse_weights(vary)
+        varies_state = "random_state" in vary
+        if varies_state:
             vary["seed"] = vary.pop("random_state")
         vary = {name: list(values) if pd.api.types.is_list_like(values) else [values] for name, values in vary.items()}
-        comparison = self._train(X, y, vary).latest["comparison"]
+        watcher, samples = self._train(X, y, vary)
+        comparison = watcher.latest["comparison"]
 
         runs = {own["run"]: own for own in comparison["runs"]}
+        best = _varied(runs[comparison["best"]], vary, samples)
+        if varies_state:
+            best["random_state"] = best.pop("seed")
+            self._settings = {name: value for name, value in self._settings.items() if name != "seed"}
+        self.set_params(**best)
+        self.best_params_ = best
+
         rows = []
         for rank, group in enumerate(comparison["groups"]):
             for own in (runs[run_id] for run_id in group["runs"]):
-                settings = {name: _typed(own["settings"].get(name.replace("_", "-")), vary[name]) for name in vary}
+                settings = _varied(own, vary, samples)
                 results = {name: own[name] for name in ("validation", "test", "state", "reason", "run", "model")}
                 rows.append({**settings, "within_noise": rank == 0 or group["within_noise"], **results})
         return pd.DataFrame(rows)
@@ -171,6 +187,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
 
     def _given(self) -> dict[str, Any]:
         given = _normalized({**self._settings, "allow": None})
+        _refuse_weights(given)
         if reserved := [name for name in RESERVED if name in given]:
             raise SettingsError(f"`{reserved[0]}` is no setting here; give the data to `fit`, and a file to `save`")
         seed = self.random_state
@@ -195,7 +212,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         source = {"data": f"csv:{path}"} if samples.photos is None else {"data": f"folder:{path}", "labels": "list"}
         return samples, target, settings | source
 
-    def _train(self, X: Any, y: Any, vary: Mapping[str, list[Any]] | None) -> Watcher:
+    def _train(self, X: Any, y: Any, vary: Mapping[str, list[Any]] | None) -> tuple[Watcher, Samples | None]:
         settings = self._given()
         secret = self._secret() if self.share else None
         samples = target = None
@@ -243,11 +260,12 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
                 run("runs", "rm", self.run_id_)
         if samples is not None:
             _warn_of_unused(samples, self._facts, settings)
-        return watcher
+        return watcher, samples
 
     def _set_model(self, model: Path, facts: Event, target: Any) -> None:
         """`facts` are the event of `inspect`. Subclasses check them first, so that a refusal changes nothing."""
         self._facts = facts
+        self.__dict__.pop("best_params_", None)
         self._model = model.read_bytes()
         self.model_hash_: str = self._facts["model"]
         self.run_id_: str = self._facts["run"]
@@ -358,6 +376,12 @@ def _refuse_secret(options: Mapping[str, Any]) -> None:
         raise SettingsError("`secret` is no option of a call; give it to the estimator")
 
 
+def _refuse_weights(options: Mapping[str, Any]) -> None:
+    for name in WEIGHTS:
+        if options.get(name) is not None:
+            raise SettingsError(f"`{name}` is not supported; set balance=True to weigh all classes equally, or repeat samples")
+
+
 def _admitted(secret: str | None) -> str:
     if secret or os.environ.get(VARIABLE):
         return "only the machines that have the secret"
@@ -390,14 +414,27 @@ def _vary_flags(vary: Mapping[str, list[Any]], samples: Samples | None) -> Itera
         if not values:
             raise SettingsError(f"`{name}` has no value; give it at least one")
         for value in values:
-            yield f"--vary={name}={','.join(flag_values(samples.with_names({name: value})[name] if samples else value))}"
+            yield f"--vary={name}={_spelt(name, value, samples)}"
 
 
-def _typed(text: str | None, values: list[Any]) -> Any:
+def _spelt(name: str, value: Any, samples: Samples | None) -> str:
+    """A setting's value as the program gets it."""
+    return ",".join(flag_values(samples.with_names({name: value})[name] if samples else value))
+
+
+def _varied(own: Event, vary: Mapping[str, list[Any]], samples: Samples | None) -> dict[str, Any]:
+    """The user's values that a run of the comparison has."""
+    return {name: _typed(name, own["settings"].get(name.replace("_", "-")), vary[name], samples) for name in vary}
+
+
+def _typed(name: str, text: str | None, values: list[Any], samples: Samples | None) -> Any:
     """The user's value for which the program has printed this text."""
     for value in values:
+        if _spelt(name, value, samples) == text:
+            return value
+    for value in values:
         with suppress(TypeError, ValueError):
-            if ",".join(flag_values(value)) == text or np.float32(value) == np.float32(text):
+            if np.float32(value) == np.float32(text):
                 return value
     return values[0] if len(values) == 1 else text
 

@@ -1,6 +1,7 @@
 """The program's refusals and warnings as Python's."""
 
 import inspect
+import unicodedata
 import warnings
 
 
@@ -41,9 +42,15 @@ BY_KIND: dict[str, type[Ffp2pError]] = {
 }
 
 
+def _is_shown(letter: str) -> bool:
+    return letter.isprintable() or unicodedata.category(letter) == "Zs"
+
+
 def warn(message: str) -> None:
     """Warns in the name of the nearest caller outside this package."""
     level, frame = 1, inspect.currentframe()
     while frame and frame.f_globals.get("__package__") == __package__:
         level, frame = level + 1, frame.f_back
+    # A column's name may hold a terminal's escape codes.
+    message = "".join(letter if letter == "\n" or _is_shown(letter) else ascii(letter)[1:-1] for letter in message)
     warnings.warn(message, Ffp2pWarning, stacklevel=level)

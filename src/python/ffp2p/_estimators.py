@@ -16,7 +16,7 @@ from ._base import Estimator
 from ._errors import DataError, SettingsError
 from ._labels import Labels, as_array, encode
 from ._program import Event, last_event
-from ._samples import unused
+from ._samples import from_polars, is_polars, native, unused
 
 
 class Classifier(ClassifierMixin, Estimator):  # type: ignore[misc]
@@ -29,6 +29,12 @@ class Classifier(ClassifierMixin, Estimator):  # type: ignore[misc]
         tags.classifier_tags.multi_label = True
         return tags
 
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        super().__setstate__(state)
+        # Version 0.8 left the classes of a file or a folder unsorted.
+        if "_labels" in state:
+            self._set_labels(self._labels, self._facts)
+
     def predict(self, X: Any, **options: Any) -> NDArray[Any]:
         """The answers in the form of `y`. `options` are flags of `ffp2p predict`, such as `fast=True`."""
         probabilities = self.predict_proba(X, **options)
@@ -38,13 +44,12 @@ class Classifier(ClassifierMixin, Estimator):  # type: ignore[misc]
 
     def predict_proba(self, X: Any, **options: Any) -> NDArray[np.float64]:
         """A column for each of `classes_`."""
-        outputs, _ = self._ask(X, "outputs", options)
-        return outputs[:, self._places]
+        return self._probabilities(self._ask(X, "outputs", options)[0])
 
     def predict_frame(self, X: Any, **options: Any) -> Any:
         """`prediction` and `confidence`, with the index of `X`. Several labels each get `confidence_LABEL`."""
         outputs, index = self._ask(X, "outputs", options)
-        probabilities = outputs[:, self._places]
+        probabilities = self._probabilities(outputs)
         labels = self._labels
         threshold = self._facts.get("threshold", 0)
         if labels.form == "class":
@@ -58,6 +63,13 @@ class Classifier(ClassifierMixin, Estimator):  # type: ignore[misc]
                 confidences[unused(f"confidence_{label}", confidences)] = column
         return self._frame(X, {"prediction": answers.mask(np.isnan(outputs[:, 0])), **confidences}, index)
 
+    def _probabilities(self, outputs: NDArray[np.float64]) -> NDArray[np.float64]:
+        probabilities = outputs[:, self._places]
+        if self._labels.form == "class":
+            # The program's sums are 1 only to the precision of float32, which `log_loss` rejects in doubles.
+            probabilities /= probabilities.sum(axis=1, keepdims=True)
+        return probabilities
+
     def _encode_target(self, y: Any, name: str, taken: list[str]) -> tuple[Any, dict[str, pa.Array], dict[str, Any]]:
         labels, columns = encode(y, name, taken)
         if labels.form == "class":
@@ -68,11 +80,14 @@ class Classifier(ClassifierMixin, Estimator):  # type: ignore[misc]
     def _set_model(self, model: Path, facts: Event, target: Any) -> None:
         if facts["task"] == "regression":
             raise SettingsError("a Classifier cannot predict a number; use a Regressor")
-        labels = target or Labels.from_names(facts["classes"], facts["task"] == "multilabel")
+        self._set_labels(target or Labels.from_names(facts["classes"], facts["task"] == "multilabel"), facts)
+        super()._set_model(model, facts, target)
+
+    def _set_labels(self, labels: Labels, facts: Event) -> None:
+        labels = labels.in_order()
         self._places = labels.places(facts["classes"])
         self._labels: Labels = labels
         self.classes_ = labels.classes
-        super()._set_model(model, facts, target)
 
     def _extras(self) -> dict[str, Any]:
         classes = [it if isinstance(it, str | int | float) else str(it) for it in self.classes_.tolist()]
@@ -100,7 +115,9 @@ class Regressor(RegressorMixin, Estimator):  # type: ignore[misc]
         return self._frame(X, dict(zip(("prediction", "low", "high"), outputs.T, strict=True)), index)
 
     def _encode_target(self, y: Any, name: str, taken: list[str]) -> tuple[Any, dict[str, pa.Array], dict[str, Any]]:
-        numbers = column_or_1d(check_array(y, ensure_2d=False, input_name="y"), warn=True)
+        if is_polars(y):
+            y = from_polars(y).to_pandas()
+        numbers = native(column_or_1d(check_array(y, ensure_2d=False, input_name="y"), warn=True))
         return None, {name: pa.array(numbers.astype(int) if numbers.dtype == bool else numbers)}, {"target": name}
 
     def _set_model(self, model: Path, facts: Event, target: Any) -> None:

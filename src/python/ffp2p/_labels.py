@@ -2,7 +2,7 @@
 
 import re
 import unicodedata
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Literal
 
 import numpy as np
@@ -14,11 +14,12 @@ from sklearn.utils import column_or_1d
 from sklearn.utils.multiclass import check_classification_targets
 
 from ._errors import DataError
-from ._samples import distinct, is_polars
+from ._samples import distinct, from_polars, is_polars, native
 
 NUMBER = re.compile(r"[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?")
 # An empty cell, a spreadsheet's error, a list, and a number with other marks than one point.
 REINTERPRETED = re.compile(r"|#[A-Za-z].*|\[.*|[-+−]?[\d.]*\d[,'’ ][\d,.'’ ]*\d|[-+−]?\d+(\.\d+){2,}|−.*")
+
 
 
 def _key(name: str) -> object:
@@ -36,11 +37,12 @@ def as_array(labels: list[Any]) -> NDArray[Any]:
     return np.fromiter(labels, dtype=object, count=len(labels))
 
 
-def _sorted(labels: list[Any]) -> list[Any]:
+def _order(labels: list[Any]) -> list[int]:
+    """The positions that sort the labels. Those of mixed types are sorted by their text."""
     try:
-        return sorted(labels)
+        return sorted(range(len(labels)), key=lambda at: labels[at])
     except TypeError:
-        return sorted(labels, key=str)
+        return sorted(range(len(labels)), key=lambda at: str(labels[at]))
 
 
 def _is_plain(name: str) -> bool:
@@ -75,6 +77,13 @@ class Labels:
         classes = as_array(labels)
         return cls(classes, names, "lists" if is_multilabel else "class")
 
+    def in_order(self) -> "Labels":
+        """These labels with sorted classes, as scikit-learn's metrics expect. A matrix keeps the order of its columns."""
+        if self.form == "matrix":
+            return self
+        order = _order(list(self.classes))
+        return replace(self, classes=self.classes[order], names=[self.names[at] for at in order])
+
     def places(self, found: list[str]) -> list[int]:
         """Where each class is among the model's."""
         places = {_key(name): at for at, name in enumerate(found)} | {name: at for at, name in enumerate(found)}
@@ -96,6 +105,8 @@ class Labels:
 def encode(y: Any, name: str, taken: list[str]) -> tuple[Labels, dict[str, pa.Array]]:
     """The labels of `y`, and their columns for the program. A single one has this `name`; none has a `taken` one."""
     if is_polars(y):
+        y = from_polars(y)
+    if isinstance(y, pa.Table | pa.RecordBatch | pa.Array | pa.ChunkedArray):
         y = y.to_pandas()
     if sparse.issparse(y):
         y = y.toarray()
@@ -103,6 +114,7 @@ def encode(y: Any, name: str, taken: list[str]) -> tuple[Labels, dict[str, pa.Ar
         y = pd.Series(as_array(list(y)))
     if not isinstance(y, pd.Series | pd.DataFrame):
         y = np.asarray(y)
+    y = native(y)
 
     if y.ndim == 2 and y.shape[1] > 1:
         return _encode_matrix(pd.DataFrame(y), taken)
@@ -118,9 +130,9 @@ def encode(y: Any, name: str, taken: list[str]) -> tuple[Labels, dict[str, pa.Ar
         check_classification_targets(np.asarray(found, dtype=float))
     has_own_type = isinstance(y.dtype, np.dtype) and y.dtype.kind in "iufbSU"
     seen = np.asarray(found) if has_own_type else as_array(list(found))
-    rank = {label: at for at, label in enumerate(_sorted(list(seen)))}
-    ranks = np.array([rank[label] for label in seen], dtype=np.int32)
-    classes = seen[np.argsort(ranks)]
+    order = _order(list(seen))
+    ranks = np.argsort(order).astype(np.int32)
+    classes = seen[order]
     if len(classes) < 2:
         raise DataError("y has only one class; add samples of another")
 
@@ -131,7 +143,14 @@ def encode(y: Any, name: str, taken: list[str]) -> tuple[Labels, dict[str, pa.Ar
 def _is_matrix(rows: Any) -> bool:
     if not all(isinstance(row, list | np.ndarray) for row in rows) or len({len(row) for row in rows}) != 1:
         return False
+    # Beside strings, NumPy would turn a NaN into the label "nan".
+    if _has_gap(rows):
+        return False
     return len(rows[0]) == 1 or all(value in (0, 1) for row in rows for value in row)
+
+
+def _has_gap(rows: Any) -> bool:
+    return any(pd.isna(label) is True for row in rows for label in row)
 
 
 def _encode_matrix(y: pd.DataFrame, taken: list[str]) -> tuple[Labels, dict[str, pa.Array]]:
@@ -147,7 +166,10 @@ def _encode_lists(y: Any, name: str) -> tuple[Labels, dict[str, pa.Array]]:
     if not all(pd.api.types.is_list_like(row) for row in y):
         raise DataError("y mixes lists with other values; give each sample a list of labels, which may be empty")
     rows = [row.tolist() if isinstance(row, np.ndarray) else row for row in y]
-    classes = as_array(_sorted(list({label for row in rows for label in row})))
+    if _has_gap(rows):
+        raise DataError("a list in y contains NaN or None; remove those, or leave out the samples whose labels are unknown")
+    seen = list({label for row in rows for label in row})
+    classes = as_array([seen[at] for at in _order(seen)])
     labels = Labels(classes, _names(classes), "lists")
     by_label = dict(zip(classes.tolist(), labels.names, strict=True))
     return labels, {name: pa.array([[by_label[label] for label in row] for row in rows], pa.list_(pa.string()))}

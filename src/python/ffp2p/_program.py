@@ -8,8 +8,9 @@ import os
 import shutil
 import subprocess
 import tempfile
+import threading
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any
+from typing import IO, Any
 
 import numpy as np
 
@@ -27,6 +28,27 @@ BARE_FLAGS = ("share-photos", "share-texts", "nice", "no-mdns", "fast", "dashboa
 
 # For failures without an event, such as an unknown flag.
 BY_EXIT_CODE: dict[int, type[Ffp2pError]] = {2: SettingsError, 130: StoppedError}
+
+# Larger floats are not spelt as whole numbers, since no flag takes such a count.
+MAX_WHOLE = 2**64
+
+# This process's ends of the pipes to running programs. The lock keeps a fork from copying a pipe that is not yet listed.
+_pipes: set[IO[bytes]] = set()
+_pipes_lock = threading.RLock()
+
+
+def _release_pipes() -> None:
+    """A forked child must not hold the pipes, or their programs would not notice that its parent was killed."""
+    with open(os.devnull, "r+b") as nothing:
+        for pipe in _pipes:
+            if not pipe.closed:
+                os.dup2(nothing.fileno(), pipe.fileno(), inheritable=False)
+    _pipes.clear()
+    _pipes_lock.release()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(before=_pipes_lock.acquire, after_in_parent=_pipes_lock.release, after_in_child=_release_pipes)
 
 
 @functools.cache
@@ -50,6 +72,11 @@ def flag_values(value: object) -> list[str]:
     """The values of a flag. Several numbers are one list, as in `--layers`; other items each repeat the flag."""
     if isinstance(value, os.PathLike):
         return [os.fsdecode(value)]
+    if isinstance(value, np.ndarray) and value.ndim == 0:
+        value = value[()]
+    # Libraries for searches give every number as a float.
+    if isinstance(value, float | np.floating) and abs(float(value)) < MAX_WHOLE and float(value).is_integer():
+        return [str(int(value))]
     if isinstance(value, str) or not isinstance(value, Iterable):
         return [str(value).lower() if isinstance(value, bool | np.bool_) else str(value)]
     items = list(value)
@@ -64,6 +91,8 @@ def flags(settings: Mapping[str, object]) -> list[str]:
         is_switch = isinstance(value, bool | np.bool_)
         if is_switch and value:
             words.append(f"--{flag}")
+        elif value is not None and flag == "layers":
+            words.append(f"--layers={','.join(flag_values(value))}")
         elif value is not None and not (is_switch and flag in BARE_FLAGS):
             words += [f"--{flag}={text}" for text in flag_values(value)]
     return words
@@ -77,7 +106,10 @@ def run(command: str, *words: str, on_event: Callable[[Event], None] | None = No
     failure: Event = {}
 
     with tempfile.TemporaryFile() as log:
-        process = subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, env=variables)
+        with _pipes_lock:
+            process = subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, env=variables)
+            pipes = {pipe for pipe in (process.stdin, process.stdout) if pipe}
+            _pipes.update(pipes)
         try:
             for text in process.stdout or []:
                 # A program that is killed may leave half a line.
@@ -89,6 +121,7 @@ def run(command: str, *words: str, on_event: Callable[[Event], None] | None = No
             process.wait()
         finally:
             _end(process, LEAVING_SECONDS if is_training else 0)
+            _pipes.difference_update(pipes)
         if process.returncode == 0:
             return
         log.seek(0)

@@ -4,7 +4,8 @@ import os
 import re
 import shutil
 import sys
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -34,6 +35,56 @@ def is_polars(X: object) -> bool:
     return polars is not None and isinstance(X, polars.DataFrame | polars.Series)
 
 
+def from_polars(data: Any) -> Any:
+    """A frame or a series of Polars as Arrow's table or array. Arrow has no integers of 128 bits."""
+    polars = sys.modules["polars"]
+    if isinstance(data, polars.DataFrame):
+        return pa.table({column.name: from_polars(column) for column in data})
+    if str(data.dtype) in ("Int128", "UInt128"):
+        narrow = data.cast(polars.Int64, strict=False)
+        data = narrow if narrow.null_count() == data.null_count() else data.cast(polars.Float64)
+    return data.to_frame().to_arrow().column(0)
+
+
+def _native_type(dtype: Any) -> Any:
+    if not isinstance(dtype, np.dtype):
+        return dtype
+    if dtype.type is np.longdouble:
+        return np.dtype(float)
+    return dtype if dtype.isnative else dtype.newbyteorder("=")
+
+
+def native(values: Any) -> Any:
+    """An array, a series or a frame in types that Arrow has: in this machine's byte order, and no wider than doubles."""
+    if isinstance(values, pd.DataFrame):
+        changed = {name: _native_type(dtype) for name, dtype in values.dtypes.items() if _native_type(dtype) is not dtype}
+        return values.astype(changed) if changed else values
+    dtype = _native_type(values.dtype)
+    return values if dtype is values.dtype else values.astype(dtype)
+
+
+def _as_frame(X: Any) -> pd.DataFrame | None:
+    """`X` as a frame of pandas, if its columns have names."""
+    if isinstance(X, pd.DataFrame):
+        return X
+    if isinstance(X, np.ndarray) and X.dtype.names and X.ndim == 1:
+        return pd.DataFrame({name: native(X[name]) for name in X.dtype.names})
+    if is_polars(X) and len(X.shape) == 2:
+        X = from_polars(X)
+    is_foreign_table = hasattr(X, "__arrow_c_stream__") and hasattr(X, "columns")
+    if is_foreign_table or isinstance(X, pa.Table | pa.RecordBatch | pa.RecordBatchReader):
+        return pa.table(X).to_pandas(types_mapper=pd.ArrowDtype)
+    return None
+
+
+@contextmanager
+def _convertible() -> Iterator[None]:
+    try:
+        yield
+    except (pa.ArrowInvalid, pa.ArrowNotImplementedError, pa.ArrowTypeError) as error:
+        raise DataError(f"X cannot be stored as a table ({error}); use numbers, dates, categories or text") from error
+
+
 def unused(name: str, taken: Container[str]) -> str:
     """`name`, with underscores added until it is not taken."""
     while name in taken:
@@ -54,7 +105,7 @@ def distinct(names: Iterable[object], taken: Iterable[str] = ()) -> list[str]:
 
 
 def _storable(frame: pd.DataFrame) -> pd.DataFrame:
-    frame = frame.set_axis([str(at) for at in range(frame.shape[1])], axis=1)
+    frame = native(frame.set_axis([str(at) for at in range(frame.shape[1])], axis=1))
     for name, dtype in frame.dtypes.items():
         if isinstance(dtype, pd.SparseDtype):
             frame[name] = frame[name].sparse.to_dense()
@@ -79,15 +130,16 @@ class Samples:
         # The user's names of the columns; `None` for an array.
         self.columns: list[Any] | None = None
 
-        if isinstance(X, pa.Table) or (is_polars(X) and len(X.shape) == 2):
-            X = (X if isinstance(X, pa.Table) else X.to_arrow()).to_pandas(types_mapper=pd.ArrowDtype)
-        if isinstance(X, pd.DataFrame):
-            self.columns = X.columns.tolist()
-            frame = X
-        else:
+        with _convertible():
+            frame = _as_frame(X)
+        if frame is None:
             frame = self._from_array(X, wants_photos)
+        else:
+            self.columns = frame.columns.tolist()
+        if frame.shape[1] == 0:
+            raise DataError("X has no columns; give it at least one")
 
-        own_name = getattr(X, "name", None)
+        own_name = None if self.columns else getattr(X, "name", None)
         unnamed = [own_name] if isinstance(own_name, str) else [f"x{at}" for at in range(frame.shape[1])]
         self.names = distinct(self.columns or unnamed)
         self._frame = _storable(frame)
@@ -101,7 +153,7 @@ class Samples:
                 self.photos = [Path(str(it)).expanduser().absolute() for it in array]
             return pd.DataFrame(array.astype(object))
         array = check_array(array, dtype=None, ensure_all_finite=False, input_name="X")
-        return pd.DataFrame(array, copy=False).infer_objects()
+        return pd.DataFrame(native(array), copy=False).infer_objects()
 
     def with_names(self, settings: Mapping[str, Any]) -> dict[str, Any]:
         """The settings, with the user's names and positions of columns replaced by those in the file."""
@@ -124,10 +176,11 @@ class Samples:
         if self.photos is not None:
             return self._link_photos(folder / PHOTOS, added)
         frame = self._frame.set_axis(list(names or self.names), axis=1)
-        table = pa.Table.from_pandas(frame, preserve_index=False)
-        for name, column in added.items():
-            table = table.append_column(name, column)
-        pq.write_table(table, folder / TABLE, write_statistics=False, use_dictionary=False)
+        with _convertible():
+            table = pa.Table.from_pandas(frame, preserve_index=False)
+            for name, column in added.items():
+                table = table.append_column(name, column)
+            pq.write_table(table, folder / TABLE, write_statistics=False, use_dictionary=False)
         return folder / TABLE
 
     def _link_photos(self, folder: Path, labels: Mapping[str, pa.Array]) -> Path:
