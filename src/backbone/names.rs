@@ -33,13 +33,19 @@ pub(crate) fn resolve(
     if *features == Features::Resnet18 {
         return Ok(Some(resnet_weights(env, fallback)));
     }
-    let networks: Result<Vec<_>, _> =
-        parts(features).into_iter().map(|path| resolve_one(env, path)).collect();
-    let networks = networks?;
+    let networks = named_networks(env, features)?;
     if networks.iter().any(|network| text_description(network).is_some()) {
         return Err(FeaturesError::NoTexts);
     }
     Ok(networks.into_iter().reduce(BackboneId::beside))
+}
+
+/// The networks that `--features` names by a path, a repository or a published name.
+pub(crate) fn named_networks(
+    env: &Env,
+    features: &Features,
+) -> Result<Vec<BackboneId>, FeaturesError> {
+    parts(features).into_iter().map(|path| resolve_one(env, path)).collect()
 }
 
 /// The text encoder that `--features` names for a table.

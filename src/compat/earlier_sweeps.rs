@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use ffp2p_proto::Hash;
 
-use super::earlier_runs::lists_samples;
-use crate::{env::Env, node::sweep::Saved, spec::Spec};
+use crate::{data::SplitRecord, env::Env, node::sweep::Saved, spec::Spec};
 
 /// The specs of such sweeps that this machine has asked for, by the id that the same settings give today.
 pub(crate) struct EarlierSweeps(BTreeMap<Hash, Spec>);
@@ -14,7 +13,11 @@ impl EarlierSweeps {
     pub(crate) fn find(env: &Env) -> Self {
         let mut specs = BTreeMap::new();
         for plan in Saved::all(env, true).iter().filter_map(Saved::plan) {
-            for run in plan.runs().iter().filter(|run| lists_samples(&run.spec)) {
+            for run in plan
+                .runs()
+                .iter()
+                .filter(|run| run.spec.split_record().is_some_and(SplitRecord::has_samples))
+            {
                 specs.insert(run.spec.clone().without_samples().run_id(), run.spec.clone());
             }
         }

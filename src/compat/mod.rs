@@ -4,8 +4,6 @@
 
 pub(crate) mod deprecated;
 #[cfg(feature = "net")]
-pub(crate) mod earlier_runs;
-#[cfg(feature = "net")]
 pub(crate) mod earlier_sweeps;
 #[cfg(feature = "cli")]
 pub(crate) mod spec_args;

@@ -13,6 +13,7 @@ mod run;
 pub(crate) mod session;
 mod shared;
 mod sweep;
+mod unfinished;
 
 use crate::{
     node::{JoinError, NodeError},

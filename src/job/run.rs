@@ -2,10 +2,9 @@
 
 use std::path::Path;
 
-use super::networks::NetworkFetcher;
+use super::{networks::NetworkFetcher, unfinished::UnfinishedRuns};
 use crate::{
     backbone::{Fallback, FeaturesError},
-    compat::earlier_runs::EarlierRuns,
     env::Env,
     events::{EventSink, notes::DataNotes},
     node::{JoinError, joining::backbone::NetworkSource},
@@ -80,37 +79,14 @@ fn resume_or_prepare(
     source: NetworkSource<'_>,
     sink: &mut dyn EventSink,
 ) -> Result<Run, JoinError> {
-    // A node of `up` may have a new store beside those that hold the run.
-    let store = if chosen.is_some() { store.and_then(Path::parent) } else { store };
-    let earlier = EarlierRuns::find(env, config, store);
-
-    let mut begun = earlier.begun_under_other_rules(sink)?;
-    if begun.is_none()
-        && let Some(candidate) = earlier.with_earlier_defaults()
-    {
-        match prepare_with_best_weights(env, &candidate.config, notes, source, sink) {
-            Ok(run) => begun = earlier.confirm(&candidate, run, sink)?,
-            Err(error) if error.is_cancelled() => return Err(error),
-            // Today's defaults may work where those of that version fail.
-            Err(_) => {}
-        }
-    }
-
-    let run = match begun {
-        Some(run) => earlier.resume(run, sink),
-        None => match prepare_with_best_weights(env, config, notes, source, sink) {
-            // An earlier version may have accepted these files.
-            Err(error @ JoinError::Spec(SpecArgsError::Data(_))) if !error.is_cancelled() => {
-                earlier.begun_on_refused_files(sink)?.ok_or(error)?
-            }
-            prepared => prepared?,
-        },
+    let unfinished = match chosen {
+        Some(id) => UnfinishedRuns::chosen(env, config, store, id),
+        None => UnfinishedRuns::of_flags(env, config, store),
     };
-
-    Ok(match chosen {
-        Some(id) => earlier.chosen_or(run, id, sink)?,
-        None => earlier.kept_or(run, sink)?,
-    })
+    match unfinished.resume(source, sink)? {
+        Some(run) => Ok(run),
+        None => prepare_with_best_weights(env, config, notes, source, sink),
+    }
 }
 
 /// Prepares a new run. It falls back to the weights of an earlier version only after the default ones could not be had.

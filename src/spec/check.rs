@@ -271,6 +271,14 @@ impl SpecBuilder {
 }
 
 impl Spec {
+    /// Checks the numbers of a spec that no builder has made against its data set.
+    pub(super) fn check_against(&self, data: &Data) -> Result<(), SpecError> {
+        let settings = SpecBuilder { limit: self.named_settings().limit, ..Self::builder() };
+        settings.check_counts(self, &settings.limited_shape(data))?;
+        settings.check_features(self)?;
+        settings.check_network(self)
+    }
+
     pub(super) fn has_trained_classifier(&self) -> bool {
         self.classifier == Classifier::Softmax || self.network.embeds_labels()
     }

@@ -105,11 +105,6 @@ impl SampleForm {
         self.conventions.nameless
     }
 
-    /// Whether a version before 0.2.0 may have written it.
-    pub(crate) fn may_be_legacy(&self) -> bool {
-        self.is_nameless() || self.conventions.is_empty()
-    }
-
     pub(crate) fn has_conventions_of(&self, other: &Self) -> bool {
         self.conventions == other.conventions
     }
@@ -261,7 +256,7 @@ impl Spec {
 
     /// The plan that splits its files again.
     pub(crate) fn split_plan(&self) -> SplitPlan {
-        self.split_record().map_or(SplitPlan::LEGACY, SplitRecord::plan)
+        self.split_record().map_or(SplitPlan::UNRECORDED, SplitRecord::plan)
     }
 
     /// Its `--test-share`, if that is recorded and not the default.

@@ -8,7 +8,7 @@ use super::{
     ActivationKind, Classifier, ForeignSpecError, Placement, SampleForm, Spec, bounds::SPEC_FORMAT,
 };
 use crate::{
-    data::{Conventions, Data, kind_of},
+    data::{Conventions, kind_of},
     ff::{NetworkSpec, Rounding},
 };
 
@@ -27,14 +27,6 @@ struct Format2 {
 }
 
 impl Spec {
-    /// Takes the data id and form of `original`, if that is a format 2 run on the same data.
-    pub(crate) fn named_as(self, original: &Self, data: &Data) -> Self {
-        if self.data == original.data || !data.has_id(&original.data) {
-            return self;
-        }
-        Self { data: original.data.clone(), form: original.form.clone(), ..self }
-    }
-
     /// Reads a spec from a file, which may be in format 2.
     pub(crate) fn from_file(bytes: &[u8]) -> Result<Self, ForeignSpecError> {
         Self::from_canonical(upgraded(bytes).as_deref().unwrap_or(bytes))

@@ -1,8 +1,8 @@
 //! A run: a spec with the data set that it was checked against.
 
 use super::{
-    Problem, Spec, SpecBuilder, SpecError, Start, UnfitError, check::require,
-    extensions::NamedSettings, name_of,
+    Placement, Problem, SampleForm, Spec, SpecBuilder, SpecError, Start, UnfitError,
+    check::require, extensions::NamedSettings, name_of,
 };
 use crate::{
     data::{Data, SampleKind},
@@ -98,22 +98,77 @@ impl SpecBuilder {
     }
 }
 
+impl Spec {
+    /// Whether this is its data set. Any set with samples of the same form is that of a federated run.
+    pub(crate) fn names_data(&self, data: &Data) -> bool {
+        if self.placement == Placement::Federated {
+            self.data == data.form(self.network.classes)
+        } else {
+            self.data == data.id()
+        }
+    }
+
+    /// Whether these training samples fill its epoch, and have no class that it lacks.
+    pub(crate) fn has_size_of(&self, data: &Data) -> bool {
+        let samples = data.shape().train.min(self.named_settings().limit.unwrap_or(u32::MAX));
+        let steps = u64::from(samples).checked_div(self.network.batch_size as u64);
+        (self.placement == Placement::Federated || steps == Some(self.network.steps_per_epoch))
+            && data.shape().classes <= self.network.classes
+    }
+
+    /// Whether all that it says about its samples is true of these.
+    fn describes(&self, data: &Data) -> bool {
+        let found = SampleForm::of(data);
+        let shape = data.shape();
+        let has_form = self.form.measures() == found.measures()
+            && self.form.classes == found.classes
+            && self.form.table == found.table
+            && self.form.backbone().is_some() == found.backbone().is_some()
+            && self.form.is_fine_tuning() == found.is_fine_tuning();
+        let has_target = self.task() == data.task()
+            && (self.target().is_class() || self.network.classes == shape.classes);
+
+        let named = self.named_settings();
+        let has_storage = named.jpeg_bytes == data.jpeg_bytes()
+            && (self.placement == Placement::Federated
+                || named.compact_photos == data.has_compact_photos());
+        let contrast = self.network.layers.contrast();
+        let has_image_size =
+            !contrast.is_unsupervised() || contrast.image_size == [shape.height, shape.columns()];
+
+        has_form
+            && has_target
+            && has_storage
+            && has_image_size
+            && self.has_size_of(data)
+            && self.held_out().last().is_none_or(|last| *last < shape.train)
+            && self.has_class_sizes_of(data)
+    }
+
+    fn has_class_sizes_of(&self, data: &Data) -> bool {
+        if !self.network.adjusts_logits() {
+            return true;
+        }
+        let mut network = self.network.clone();
+        network.adjust_logits_for(data.train_split().labels());
+        network == self.network
+    }
+}
+
 impl Run {
     /// Checks an untrusted spec against a data set. The initial model, if any, is not loaded.
     ///
     /// # Errors
-    /// If the spec names another data set, or no settings give this spec for it.
+    /// If the spec names another data set, or does not fit it.
     pub fn of(spec: Spec, data: Data) -> Result<Self, UnfitError> {
-        let again = rebuild(&spec, Spec::builder(), &data).map_err(UnfitError::Spec)?;
-        if again.data != spec.data {
+        if !spec.names_data(&data) {
             return Err(UnfitError::Data { given: data.id().to_owned(), wanted: spec.data });
         }
-        let last_held_out = spec.held_out().last();
-        if again == spec && last_held_out.is_none_or(|last| *last < data.shape().train) {
-            Ok(Self { spec, data, start: None })
-        } else {
-            Err(UnfitError::Form)
+        spec.check_against(&data).map_err(UnfitError::Spec)?;
+        if !spec.describes(&data) || Spec::from_canonical(&spec.canonical()).is_err() {
+            return Err(UnfitError::Form);
         }
+        Ok(Self { spec, data, start: None })
     }
 
     /// This run with some settings changed, if they fit the others.
@@ -131,13 +186,12 @@ fn rebuild(original: &Spec, changed: SpecBuilder, data: &Data) -> Result<Spec, S
     spec.copy_findings(original);
     spec.rounding = original.rounding;
     spec.start = original.start.clone();
-    Ok(spec.named_as(original, data))
+    Ok(spec)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::spec::Placement;
 
     #[test]
     fn an_untrusted_spec_matches_only_its_own_data() {

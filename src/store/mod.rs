@@ -23,7 +23,7 @@ pub use disk::Disk;
 pub use error::{Durability, StoreError};
 #[cfg(feature = "cli")]
 pub(crate) use files::check_store;
-pub(crate) use files::{is_earlier_format, read_blob};
+pub(crate) use files::read_blob;
 pub(crate) use origin::{Origin, Untrained, other_version};
 pub use state_dir::{KeptRun, StateDir, StoreUser};
 pub(crate) use writer::Writer;

@@ -5,10 +5,12 @@ use std::{
     time::SystemTime,
 };
 
+use ffp2p_files::atomic_file;
+
 use super::{
     disk::{Disk, VERSION, specs},
     error::StoreError,
-    files::{FORMAT, PREVIOUS_FORMAT, RUNS, lock_run, read_small, write_atomic},
+    files::{FORMAT, PREVIOUS_FORMAT, RUNS, io, lock_run, lock_store, read_small, write_atomic},
 };
 use crate::{
     cache::owned_files::{self, OwnedFiles},
@@ -31,6 +33,8 @@ pub(crate) struct Origin {
     pub(crate) version: Option<String>,
     /// The flags that described it last; `None` if it was only joined.
     pub(crate) flags: Option<Vec<String>>,
+    /// When it came into this store.
+    pub(crate) begun: SystemTime,
     /// When a process last opened it to train.
     pub(crate) opened: SystemTime,
 }
@@ -40,13 +44,19 @@ impl Origin {
     pub(crate) fn all(store: &Path) -> Vec<Self> {
         let origins = specs(store).into_iter().flatten().map(|(run, spec)| {
             let flags = read_small(&run.join(FLAGS), MAX_BYTES);
-            let opened = run.join("spec.json").metadata().and_then(|found| found.modified());
+            let written = |file| {
+                run.join(file)
+                    .metadata()
+                    .and_then(|found| found.modified())
+                    .unwrap_or(SystemTime::UNIX_EPOCH)
+            };
             Self {
                 spec,
                 store: store.to_owned(),
                 version: text(&run.join(VERSION)),
                 flags: flags.and_then(|flags| serde_json::from_slice(&flags).ok()),
-                opened: opened.unwrap_or(SystemTime::UNIX_EPOCH),
+                begun: written(VERSION),
+                opened: written("spec.json"),
             }
         });
         origins.collect()
@@ -55,6 +65,22 @@ impl Origin {
     pub(crate) fn record(disk: &Disk, flags: &[String]) -> Result<(), StoreError> {
         let flags = serde_json::json!(flags).to_string();
         write_atomic(&disk.blobs().with_file_name(FLAGS), flags.as_bytes())
+    }
+
+    pub(crate) fn is_of_other_version(&self) -> bool {
+        self.version.as_deref() != Some(env!("CARGO_PKG_VERSION"))
+    }
+
+    /// Hands its checkpoints, flags and locks to the run of `spec`, which has the same network.
+    pub(crate) fn replace_spec(&self, spec: &Spec) -> Result<(), StoreError> {
+        let _lock = lock_store(&self.store)?;
+        let new = self.store.join(RUNS).join(spec.run_id().to_string());
+        for (run, _) in specs(&self.store)?.iter().filter(|(_, found)| *found == self.spec) {
+            // If the process ends between these steps, opening the store renames the folder.
+            write_atomic(&run.join("spec.json"), &spec.canonical())?;
+            atomic_file::rename(run, &new).map_err(io(&new))?;
+        }
+        Ok(())
     }
 
     /// Whether this store has the whole model. It is locked for a moment.

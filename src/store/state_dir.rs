@@ -186,6 +186,13 @@ impl StateDir {
         Ok(run)
     }
 
+    /// Names the folder of a run's stores after the spec that has [replaced](Origin::replace_spec) its own.
+    #[cfg(feature = "net")]
+    pub(crate) fn move_run(&self, old: &Spec, new: &Spec) -> Result<(), StoreError> {
+        let folder = self.folder(new);
+        ffp2p_files::atomic_file::rename(&self.folder(old), &folder).map_err(io(&folder))
+    }
+
     /// Records the source of a kept run's data set, for resuming.
     ///
     /// # Errors

@@ -195,29 +195,6 @@ fn names_cannot_act_on_the_terminal() {
 }
 
 #[test]
-fn a_run_with_the_earlier_defaults_continues_by_its_command() {
-    let folder = tempfile::tempdir().unwrap();
-    let data = cifar10(folder.path());
-    let store = format!("--store={}/store", folder.path().display());
-    let train = |flag| run(&["train", &data, &store, "--epochs=1", flag]).out;
-    // Version 0.1.0 chose no recipe for photos, and left no version in the store.
-    assert!(train("--recipe=none").contains("done in"));
-    let kept = fs::read_dir(folder.path().join("store/runs")).unwrap().next().unwrap().unwrap();
-    assert!(!train("--seed=1").contains("an earlier version"));
-    fs::remove_file(kept.path().join("version")).unwrap();
-    let same = train("--seed=1");
-    assert!(
-        same.contains("an earlier version") && same.contains("nothing is left to train"),
-        "{same}"
-    );
-    let other = train("--seed=2");
-    assert!(
-        other.contains("--layers 3x32x32,") && other.contains("--keep-brightness true"),
-        "{other}"
-    );
-}
-
-#[test]
 fn a_model_too_large_for_onnx_is_refused_before_training() {
     let Outcome { code, err, .. } =
         run(&["train", "--data=digits:100+10", "--layers=784,24000,24000", "--out=large.onnx"]);

@@ -6,7 +6,7 @@ use ffp2p::{
     Event, Job, JobControl, JobError, Lan, Spec,
     events::Stage,
     node::{Control, JoinError, Network, NodeError},
-    spec::{DefaultsVersion, Features},
+    spec::Features,
     system::pool::Pool,
     train::config::SpecArgsError,
 };
@@ -245,19 +245,5 @@ fn a_helper_reaches_a_job_during_its_features_on_a_runtime_of_one_thread() {
         });
         assert_users_cache_is_unused();
         assert_eq!(model.hash().to_string(), model_of_command(folder));
-    });
-}
-
-#[test]
-fn the_defaults_of_0_6_give_the_data_set_of_that_version() {
-    in_own_home(|_| {
-        let rows = (0..60).map(|at| format!("{}.50,{},{}\n", at * 17 % 41, at % 2 + 7, at % 2));
-        fs::write("rows.csv", format!("x,copy,label\n{}", String::from_iter(rows))).unwrap();
-        let id = |settings| {
-            Job::new("rows.csv").settings(settings).train(|_: &Event| ()).unwrap().spec.data
-        };
-        let released = "csv:ef3cd1e02072c9ad3cbf790b4ca256f485c3514decc4d9374513c5e95aba8dec";
-        assert_eq!(id(Spec::builder().defaults(DefaultsVersion::V06)), released);
-        assert_ne!(id(Spec::builder()), released);
     });
 }

@@ -52,7 +52,7 @@ pub struct Form {
 pub(crate) const LFS: Form =
     Form { is: "only a Git LFS pointer", way: "fetch the real files with `git lfs pull`" };
 
-/// For builds and rules without HEIC.
+/// For builds without HEIC.
 pub(crate) const HEIC: Form = Form {
     is: "a HEIC or AVIF image or a film",
     way: "export HEIC and AVIF photos as JPEG (for example with `heif-convert` or `magick mogrify -format jpg`); \

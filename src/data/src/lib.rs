@@ -7,7 +7,6 @@
 mod backbone_id;
 mod cancelled;
 mod column;
-mod compat;
 mod contents;
 mod conventions;
 mod digits;
@@ -59,7 +58,6 @@ pub use store::rows::LostSampleError;
 pub use crate::{
     cancelled::{Cancelled, TryWatch},
     column::{ColumnRole, json as table_json},
-    compat::Rules,
     contents::{
         holds_documents, holds_table,
         names::{ORIGINS_FILE, UNSURE_FOLDER},

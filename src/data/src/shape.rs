@@ -41,17 +41,6 @@ impl Shape {
         self.values() / (self.height * self.channels)
     }
 
-    /// Its text in the key of a cache, which never changes.
-    #[doc(hidden)]
-    pub fn key(&self) -> String {
-        let Self { height, channels, classes, train, test, .. } = self;
-        format!(
-            "Shape {{ width: {}, height: {height}, channels: {channels}, classes: {classes}, train: {train}, \
-             test: {test} }}",
-            self.values()
-        )
-    }
-
     pub(crate) fn dims(&self) -> Dims {
         Dims { height: self.height, columns: self.columns(), channels: self.channels }
     }

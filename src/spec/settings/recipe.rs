@@ -13,8 +13,8 @@ use crate::{
     data::{
         BYTE_CLASSES, Background, Column, Cues, Data, Label, SampleKind, Shape, label::class_sizes,
     },
-    ff::{Architecture, Head, LrSchedule, Map, Norm, Objective, Optimizer, Precision},
-    spec::{Features, Preset, Spec, SpecError, Task},
+    ff::{Architecture, Head, LrSchedule, Map, Norm, Objective, Optimizer},
+    spec::{Features, Preset, Task},
 };
 
 /// Larger sides are halved first, by a layer of few filters.
@@ -245,22 +245,6 @@ impl SpecBuilder {
             && has_rare_classes(data.train_split().labels())
     }
 
-    /// The spec that version 0.1.0 built from these settings.
-    pub(crate) fn build_legacy(&self, data: &Data) -> Result<Spec, SpecError> {
-        let chosen = match self.recipe {
-            Some(Preset::Images) => images(self, &data.shape(), Cues::default(), FULL),
-            None if data.table().is_empty() => Self::default(),
-            _ => self.chosen(data),
-        };
-        let settings = self.clone().or(chosen);
-        let shape = data.shape();
-        let today = settings.with_defaults(shape.values(), shape.classes, shape.train);
-        let (branches, delta) = settings.sharing(today.network.objective, today.chapter_steps);
-        let floats = today.network.layers.is_convolutional().then_some(Precision::F32);
-        let then = Self { products: floats, ..Self::default() }.branches(branches).delta(delta);
-        settings.or(then).build_without_recipe(data)
-    }
-
     /// Whether a setting needs convolutions, or the data are images that dense layers learn badly.
     pub(crate) fn wants_convolutions(&self, data: &Data) -> bool {
         if self.has_goodness_head() {
@@ -285,6 +269,7 @@ impl SpecBuilder {
 mod tests {
     use super::*;
     use crate::spec::Placement;
+    use crate::spec::Spec;
 
     fn layers(channels: usize, side: usize, classes: usize) -> String {
         let shape = Shape::new([channels, side, side], classes, 100, 10);
@@ -358,7 +343,6 @@ mod tests {
         let short = Spec::builder().preset(Preset::Images).epochs(5);
         let sharing = |spec: Spec| (spec.network.branches, spec.network.batch_size);
         assert_eq!(sharing(short.build(&data).unwrap()), (1, 64));
-        assert_eq!(sharing(short.build_legacy(&data).unwrap()), (4, 16));
     }
 
     #[test]

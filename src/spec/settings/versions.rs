@@ -4,15 +4,13 @@
 
 use super::builder::SpecBuilder;
 use crate::{
-    data::{Cues, Data, Reading, Rules, SplitPlan, SplitRule},
+    data::{Cues, Data, Reading, SplitPlan, SplitRule},
     spec::{DefaultsVersion, Preset},
 };
 
 /// One row of the table. A typed setting overrides it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Defaults {
-    /// How files become samples.
-    pub(crate) rules: Rules,
     /// Texts are weighed by trials of one short length, not of all lengths.
     pub(crate) brief_text_trials: bool,
     /// The language is judged by texts from all over a table, and also by short ones.
@@ -52,7 +50,6 @@ pub(crate) struct PhotoDefaults {
 }
 
 const V06: Defaults = Defaults {
-    rules: Rules::V06,
     brief_text_trials: false,
     wide_language_survey: false,
     whole_ensembles: false,
@@ -78,7 +75,6 @@ const V06: Defaults = Defaults {
 };
 
 const V07: Defaults = Defaults {
-    rules: Rules::V07,
     brief_text_trials: true,
     wide_language_survey: true,
     whole_ensembles: false,
@@ -96,7 +92,6 @@ const V07: Defaults = Defaults {
 };
 
 const V08: Defaults = Defaults {
-    rules: Rules::Current,
     whole_ensembles: true,
     probes_all_targets: true,
     bag_of_words: true,
@@ -112,12 +107,6 @@ impl DefaultsVersion {
             Self::V08 => V08,
         }
     }
-
-    /// The row that a version of the program, such as 0.6.0, used without the flag.
-    pub(crate) fn of_program(version: &str) -> Option<Self> {
-        let (series, _patch) = version.rsplit_once('.')?;
-        serde_json::from_value(series.into()).ok()
-    }
 }
 
 /// Every run has these settings, and only a command that spells out a run names them all.
@@ -128,9 +117,6 @@ impl SpecBuilder {
     /// The row of `--defaults`, without what the other settings rule out.
     pub(crate) fn resolved_defaults(&self) -> Defaults {
         let mut row = self.defaults.unwrap_or_default().row();
-        if self.repeats_earlier_run() {
-            row.rules = Rules::V07;
-        }
         // Typed layers may spell out an earlier run, and federated machines must choose alike.
         if self.layers.is_some() || self.is_federated() {
             row.photos = PhotoDefaults::default();
@@ -147,19 +133,6 @@ impl SpecBuilder {
     fn spells_out_run(&self) -> bool {
         let typed = self.by_flag();
         OF_EVERY_RUN.split(' ').all(|flag| typed.contains_key(flag))
-    }
-
-    /// Whether this command spells out every setting of a run of version 0.6.0 or 0.7.0. Later ones name their version.
-    fn repeats_earlier_run(&self) -> bool {
-        let declares_columns = self.categorical.is_some()
-            || self.missing.is_some()
-            || self.label_separator.is_some()
-            || self.time_column.is_some()
-            || self.decimal.is_some();
-        self.defaults.is_none()
-            && self.split == Some(SplitRule::Stable)
-            && !declares_columns
-            && self.spells_out_run()
     }
 
     /// What augmentation and normalisation have to preserve in these images.
@@ -190,7 +163,7 @@ impl SpecBuilder {
         if self.split == Some(SplitRule::Stable) || reading.test_share == Some(0.0) {
             SplitPlan::default()
         } else if self.split.is_some() || self.spells_out_run() {
-            SplitPlan::LEGACY
+            SplitPlan::UNRECORDED
         } else if spells_out_data {
             SplitPlan::new(SplitRule::Ranked, None)
         } else {
@@ -237,15 +210,6 @@ mod tests {
     }
 
     #[test]
-    fn a_command_that_spells_out_a_run_reads_its_data_as_before_unless_it_names_a_version() {
-        let spec = Spec::builder().build(&Data::open("digits:200+20").unwrap()).unwrap();
-        let all = SpecBuilder::of(&spec).split(SplitRule::Stable);
-        assert_eq!(all.resolved_defaults().rules, Rules::V07);
-        assert_eq!(all.defaults(DefaultsVersion::V08).resolved_defaults().rules, Rules::Current);
-        assert_eq!(Spec::builder().split(SplitRule::Stable).resolved_defaults(), V08);
-    }
-
-    #[test]
     fn only_commands_that_spell_out_a_run_or_its_data_keep_the_ranked_split() {
         let plan = |settings: &SpecBuilder, test_share| {
             let reading = Reading { image_size: Some(8), test_share, ..Reading::default() };
@@ -253,7 +217,7 @@ mod tests {
         };
         let all =
             SpecBuilder::of(&Spec::builder().build(&Data::open("digits:200+20").unwrap()).unwrap());
-        assert_eq!(plan(&all, None), SplitPlan::LEGACY);
+        assert_eq!(plan(&all, None), SplitPlan::UNRECORDED);
         assert_eq!(plan(&all, Some(0.0)), SplitPlan::default());
         assert_eq!(plan(&all.split(SplitRule::Stable), None), SplitPlan::default());
         let plain = Spec::builder().preset(Preset::Digits).features(Features::None).layers([64, 4]);

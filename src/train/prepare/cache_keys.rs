@@ -1,18 +1,18 @@
 //! The keys under which a preparation finds what an earlier one has kept.
-//!
-//! Rule: each key has the same text in every version, or cached sets and recorded choices are no longer found.
 
 use std::time::Duration;
 
 use super::request::DataRequest;
 use crate::{
     backbone::PhotoStorage,
-    data::{Data, Frame, Source},
+    data::{Data, Frame, Hints, Source, SplitPlan},
 };
 
 /// For the copy of a set of pixels.
 pub(super) fn pixels(DataRequest { source, reading, hints }: &DataRequest) -> String {
-    format!("{} {} {}", files(source), reading.key(), hints.cache_key())
+    // The split is in the stamp, so that each continued run replaces the set of the one before.
+    let hints = Hints { split: SplitPlan::default(), ..hints.clone() };
+    format!("{} {reading:?} {hints:?}", files(source))
 }
 
 /// For the photos of a tuning.
@@ -25,7 +25,7 @@ pub(super) fn resized_photos(source: &Source, storage: PhotoStorage, frame: Fram
     format!("{} {kind} {}", files(source), frame.key())
 }
 
-/// For what `--time` has chosen.
+/// For what `--time` has chosen. Its text never changes, or an unfinished run would not be found again.
 pub(super) fn choice(flags: &[String], time: Duration, may_tune: bool, samples: usize) -> String {
     format!("({flags:?}, {time:?}, {may_tune}, {samples})")
 }
@@ -43,62 +43,16 @@ pub(super) fn stamp(images: &Data) -> String {
 fn outline(images: &Data) -> String {
     let pixels = images.files().is_empty().then(|| images.id());
     let tones = images.conventions().tones();
-    format!("({pixels:?}, {}, {:?}, {})", images.shape().key(), images.names(), tones.key())
+    format!("({pixels:?}, {:?}, {:?}, {})", images.shape(), images.names(), tones.key())
 }
 
 fn files(source: &Source) -> String {
-    match source.clone().anywhere() {
-        Some(source) => format!("Some({})", source.key()),
-        None => "None".to_owned(),
-    }
+    format!("{:?}", source.clone().anywhere())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::data::{Hints, Reading};
-
-    #[test]
-    #[cfg(unix)]
-    fn cached_sets_keep_their_keys() {
-        let source = Source::Folder { path: "/photos".into() };
-        let storages = [PhotoStorage::Pixels, PhotoStorage::Compact, PhotoStorage::Jpeg];
-        for (storage, kind) in storages.into_iter().zip(["photos", "compact photos", "JPEG photos"])
-        {
-            assert_eq!(
-                resized_photos(&source, storage, Frame::whole(64)),
-                format!(
-                    "Some(Folder {{ path: \"/photos\" }}) {kind} \
-                     Frame {{ side: 64, resized: 64, turn: First, is_squeezed: false }}"
-                )
-            );
-        }
-
-        let request = DataRequest {
-            source: Source::DIGITS,
-            reading: Reading::TO_TEST,
-            hints: Hints { rules: crate::data::Rules::V07, ..Hints::default() },
-        };
-        assert_eq!(
-            pixels(&request),
-            "None Reading { image_size: None, test_share: None, colour: false, test_only: true, table: [] } \
-             Hints { label: None, classes: [], tones: None, rules: Current, ignored: [], is_detailed: false, \
-             are_classes: false, labels: None, group_by: None, seen: {}, date_order: None, \
-             unordered_dates: [], percentages: [] } stable"
-        );
-    }
-
-    #[test]
-    fn a_stamp_keeps_its_outline() {
-        let images = Data::from_images([1, 1, 1], (&[0, 9], &[0, 1]), (&[0], &[0])).unwrap();
-        let expected = format!(
-            "(Some(\"{}\"), Shape {{ width: 1, height: 1, channels: 1, classes: 2, train: 2, test: 1 }}, {:?}, \
-             Tones {{ bits: None, window: None, ground: None, fast_decode: false }})",
-            images.id(),
-            images.names()
-        );
-        assert_eq!(outline(&images), expected);
-    }
 
     #[test]
     fn a_choice_keeps_its_key() {

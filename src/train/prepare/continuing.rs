@@ -121,17 +121,9 @@ pub(super) fn begin(
         run.spec.set_target(model.spec.target().uncalibrated());
     }
 
-    // A calibration must be fitted to the continued network. Trials of classes start from scratch, which keeps their run ids.
-    let minds_learnt =
-        settings.resolved_defaults().rules.has_one_grouping() && run.spec.split_record().is_some();
-    if run.spec.target().needs_validation() && minds_learnt {
+    // A calibration must be fitted to the continued network. Trials of classes start from scratch.
+    if run.spec.target().needs_validation() {
         run = calibrate(work, begin_with(run, path, file.into())?, settings, model.spec.target())?;
-    } else if run.spec.target().needs_validation() {
-        run = work.select(begin_with(run, path, file.into())?, settings, Stage::Train)?;
-        if keeps_heads {
-            run.spec.set_target(less_confident(run.spec.target(), model.spec.target()));
-        }
-        run = renew_start(run)?;
     } else {
         run = begin_with(work.select(run, settings, Stage::Train)?, path, file.into())?;
     }
@@ -168,20 +160,6 @@ fn calibrate(
     run = work.select(run, settings, Stage::Train)?;
     run.spec.set_target(found.no_surer_than(initial));
     Ok(renew_start(run)?)
-}
-
-/// The calibration of version 0.7.0. Trials may hold out what the initial model knows, so they cannot make it surer.
-fn less_confident(found: &Target, initial: &Target) -> Target {
-    let wider = if interval_width(initial) > interval_width(found) { initial } else { found };
-    wider.clone().without_affine()
-}
-
-/// The width of the interval around a typical number.
-fn interval_width(target: &Target) -> Option<f64> {
-    let scale = target.as_number()?;
-    let typical = (scale.mean() - scale.origin()) / scale.unit();
-    let [low, high] = scale.estimate(typical as f32).interval?;
-    Some(high - low)
 }
 
 /// Says which classes of the initial model the samples lack.

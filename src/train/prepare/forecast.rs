@@ -187,7 +187,7 @@ mod tests {
         assert_eq!(by_default, [Some(1), Some(2), Some(8), None]);
         let typed = Spec::builder().probe_init(true);
         assert_eq!(fits(6000, typed.clone()), Some(2));
-        let earlier = DefaultsVersion::of_program("0.6.0").unwrap();
+        let earlier = DefaultsVersion::V06;
         assert_eq!(fits(6000, typed.defaults(earlier)), Some(1));
     }
 }

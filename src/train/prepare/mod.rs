@@ -23,6 +23,7 @@ mod framing;
 mod journals;
 mod photos;
 mod request;
+mod resuming;
 mod run_files;
 pub(crate) mod selection;
 mod session;
@@ -49,6 +50,7 @@ pub(crate) use self::{
     fallback::UnlessCancelled,
     forecast::USUAL_FEATURES,
     request::{DataRequest, Request},
+    resuming::{read_as_recorded, ready_to_resume},
     run_files::samples_of,
     standalone::read_for,
     unseen::{read_unseen, record_seen},

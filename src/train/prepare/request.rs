@@ -5,7 +5,7 @@ use crate::{
     backbone::{
         self, Fallback, FeaturesError, PixelCause, causes_in_settings, pixel_causes, unpinned_names,
     },
-    data::{BackboneId, Data, DataError, Hints, Reading, Rules, Source, SplitPlan},
+    data::{BackboneId, Data, DataError, Hints, Reading, Source, SplitPlan},
     env::Env,
     events::Stage,
     spec::{Features, Problem, Run, Spec, SpecBuilder, pretrained_of},
@@ -92,7 +92,6 @@ impl DataRequest {
             settings.tune == Some(true) || causes_in_settings(settings, reading).is_empty();
         let is_fast = defaults.photos.fast_decode && has_network && reading.image_size.is_none();
         let hints = Hints {
-            rules: defaults.rules,
             split: settings.split_plan(reading),
             // Federated machines have to agree without comparing their files.
             fast_decode: !settings.is_federated() && settings.fast_decode.unwrap_or(is_fast),
@@ -139,10 +138,6 @@ impl DataRequest {
 
     pub(super) fn with_split(&self, split: SplitPlan) -> Self {
         self.with_hints(Hints { split, ..self.hints.clone() })
-    }
-
-    pub(super) fn with_rules(&self, rules: Rules) -> Self {
-        self.with_hints(Hints { rules, ..self.hints.clone() })
     }
 }
 

@@ -220,12 +220,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::{
-        cache::files::INDEX,
-        data::{Hints, Reading, Rules},
-        spec::Spec,
-        train::prepare::read_for,
-    };
+    use crate::cache::files::INDEX;
 
     #[test]
     fn a_new_set_of_the_same_files_replaces_the_old_one_unless_that_is_needed() {
@@ -247,32 +242,5 @@ mod tests {
             ],
             [(1, 1), (1, 1), (1, 2), (2, 3)]
         );
-    }
-
-    #[test]
-    fn a_run_of_an_earlier_version_finds_its_set() {
-        let temp = tempfile::tempdir().unwrap();
-        let mut list = "id,label\n".to_owned();
-        for at in 0..40 {
-            let folder = temp.path().join(["train", "test"][usize::from(at) / 20]);
-            let image = crate::data::png_file([1, 8, 8], &[at; 64]).unwrap();
-            fs::create_dir_all(&folder).unwrap();
-            fs::write(folder.join(format!("{at}.png")), image).unwrap();
-            list.push_str(&format!("{at},{}\n", at % 2));
-        }
-        let source = Source::Folder { path: temp.path().into() };
-        let plain = Reading::default();
-        let hints = Hints { rules: Rules::V02, ..Hints::default() };
-        let old = source.read_with(&plain, &hints, &mut |_, _| {}).unwrap();
-        let spec = Spec::builder().batch_size(4).build(&old).unwrap();
-        let id = || {
-            read_for(Env::process(), &spec, &source, plain.clone(), &mut |_: &_| ())
-                .unwrap()
-                .id()
-                .to_owned()
-        };
-        assert_eq!(id(), old.id(), "where the files are refused today");
-        fs::write(temp.path().join("labels.csv"), list).unwrap();
-        assert_eq!(id(), old.id(), "where they are another set");
     }
 }

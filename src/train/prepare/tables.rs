@@ -6,7 +6,7 @@
 use super::{fallback::UnlessCancelled as _, request::Request, work::Work};
 use crate::{
     backbone::{FeaturesError, default_text_encoder, encoding_seconds},
-    data::{BackboneId, Column, Data, DataError, Hints, Remark, Rules, TextColumns, listed_names},
+    data::{BackboneId, Column, Data, DataError, Hints, Remark, TextColumns, listed_names},
     ff::Objective,
     spec::{Features, MULTILINGUAL_ENCODER, Preset, SpecBuilder, multilingual_encoder},
     train::config::SpecArgsError,
@@ -84,45 +84,27 @@ fn read_with_texts(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Dat
 /// Reads a table in detail, unless the settings were written for one input a number.
 fn read_without_texts(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Data, DataError> {
     let settings = request.settings();
-    let usual = request.data.hints.rules;
-    let mut read = |rules, is_detailed| {
-        work.read(&request.data.with_hints(Hints { rules, ..request.hints(is_detailed) }))
-    };
+    let mut read = |is_detailed| work.read(&request.data.with_hints(request.hints(is_detailed)));
     // Federated machines publish the scales of their inputs, and quantiles are the cells of single rows.
     if settings.is_federated() {
-        return read(usual, false);
+        return read(false);
     }
     let Some(layers) = &settings.layers else {
-        return read(usual, !has_plain_recipe(settings));
+        return read(!has_plain_recipe(settings));
     };
 
     // The first reading with the width of `--layers` counts. If none has it, the error is that of the detailed one.
     let fits = |result: &Result<Data, DataError>| {
         result.as_ref().is_ok_and(|data| data.shape().values() == layers.map(0).values())
     };
-    let plain = read(usual, false).unless_cancelled()?;
+    let plain = read(false).unless_cancelled()?;
     if fits(&plain) {
         return plain;
     }
     drop(plain);
-    let detailed = read(usual, true).unless_cancelled()?;
+    let detailed = read(true).unless_cancelled()?;
     if fits(&detailed) {
         return detailed;
-    }
-
-    // The width may count the inputs that an earlier version made.
-    for (rules, version) in Rules::WITH_OTHER_INPUTS {
-        if rules >= usual {
-            continue;
-        }
-        for is_detailed in [false, true] {
-            let earlier = read(rules, is_detailed).unless_cancelled()?;
-            if fits(&earlier) {
-                let remark =
-                    Remark::Other(format!("read as version {version} did, to fit --layers"));
-                return Ok(earlier?.with_remark(Some(remark)));
-            }
-        }
     }
 
     // The width may count the words that a machine without an encoder has read.

@@ -195,13 +195,6 @@ impl Column {
         parts.map(|field| (&field[field.len() / 2], field.len()))
     }
 
-    pub(crate) fn key(&self) -> String {
-        let Self { name, mean, deviation, text } = self;
-        format!(
-            "Column {{ name: {name:?}, mean: {mean:?}, deviation: {deviation:?}, text: {text:?} }}"
-        )
-    }
-
     /// Whether the scale is valid. It may come from a peer or a model file.
     pub fn is_sound(&self) -> bool {
         self.mean.is_finite() && self.deviation.is_finite() && self.deviation > 0.0

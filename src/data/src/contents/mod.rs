@@ -5,7 +5,6 @@ pub(crate) mod names;
 use std::{collections::BTreeSet, io::Read as _, path::Path};
 
 use crate::{
-    compat::Behaviour,
     file_type::{self, TABLE, ZIP, has_ending, is_tar, unpacked_start},
     formats::{
         folder::{embedded::Shards, listing::ListedFile, walk::all_files},
@@ -71,7 +70,7 @@ pub(crate) fn holds_arrays(path: &Path) -> bool {
 fn first_files(path: &Path) -> Vec<ListedFile> {
     if file_type::has_files(path)
         && let Ok(tree) = FileTree::preview(path)
-        && let Ok((files, _)) = all_files(&tree, Behaviour::default())
+        && let Ok((files, _)) = all_files(&tree)
     {
         return files;
     }

@@ -184,13 +184,11 @@ pub(crate) fn is_arff(text: &str) -> bool {
     keyword.is_some_and(|word| has("@relation @attribute", word))
 }
 
-/// Extensions that are read, beginning with the [`BASIC_IMAGES`].
+/// Extensions that are read.
 const IMAGES: [&str; 15] = [
     "png", "jpg", "jpeg", "jpe", "jfif", "webp", "gif", "bmp", "tif", "tiff", "pbm", "pgm", "ppm",
     "pnm", "mpo",
 ];
-
-const BASIC_IMAGES: usize = 8;
 
 /// Read only by builds with the feature.
 const HEIC: [&str; 3] = ["heic", "heif", "hif"];
@@ -224,16 +222,7 @@ pub(crate) fn has_sample_ending(name: &[u8]) -> bool {
 }
 
 pub(crate) fn is_image(name: &[u8]) -> bool {
-    ending(name, &IMAGES).is_some() || (cfg!(feature = "heic") && is_heic(name))
-}
-
-pub(crate) fn is_heic(name: &[u8]) -> bool {
-    ending(name, &HEIC).is_some()
-}
-
-/// Whether it is PNG, JPEG, WebP, GIF or BMP, which every version reads.
-pub(crate) fn is_basic_image(name: &[u8]) -> bool {
-    ending(name, &IMAGES[..BASIC_IMAGES]).is_some()
+    ending(name, &IMAGES).is_some() || (cfg!(feature = "heic") && ending(name, &HEIC).is_some())
 }
 
 /// The ending of an image that is not read, or not always; `None` for other files.
@@ -264,8 +253,6 @@ pub(crate) enum Medium {
     EmbeddedImages,
     /// Without notes on the set, and without its list of labels.
     Texts,
-    /// Only the texts that end in .txt.
-    TxtFiles,
     AllTexts,
     AllFiles,
     /// For a walk that only counts.
@@ -284,7 +271,6 @@ impl Medium {
                     && !is_note(&String::from_utf8_lossy(name))
                     && name != b"labels.txt"
             }
-            Self::TxtFiles => Self::Texts.takes(name) && ending(name, &["txt"]).is_some(),
             Self::AllTexts => may_be_text(name),
             Self::AllFiles => true,
             Self::Nothing => false,
@@ -297,13 +283,13 @@ impl Medium {
     }
 
     pub(crate) fn has_texts(self) -> bool {
-        matches!(self, Self::Texts | Self::TxtFiles | Self::AllTexts)
+        matches!(self, Self::Texts | Self::AllTexts)
     }
 
     pub(crate) fn noun(self) -> &'static str {
         match self {
             Self::Images | Self::EmbeddedImages => "image",
-            Self::Texts | Self::TxtFiles | Self::AllTexts => "text",
+            Self::Texts | Self::AllTexts => "text",
             Self::AllFiles | Self::Nothing => "file",
         }
     }

@@ -42,14 +42,6 @@ impl TargetForm {
         Self::Joined(Joining::detect(&cells, hints.label_separator, &known, hints))
     }
 
-    pub(crate) fn key(&self) -> String {
-        match self {
-            Self::Number => "Number".to_owned(),
-            Self::Joined(joining) => format!("Joined({})", joining.key()),
-            Self::Flags(names) => format!("Flags({names:?})"),
-        }
-    }
-
     pub(crate) fn task(&self) -> Task {
         if *self == Self::Number { Task::Regression } else { Task::Multilabel }
     }

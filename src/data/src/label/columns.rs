@@ -170,7 +170,7 @@ pub(crate) fn first_odd_flag<'a>(
     mut cells: impl Iterator<Item = (usize, &'a str)> + Clone,
     hints: &Hints,
 ) -> Option<(usize, String)> {
-    if !hints.behaviour().reads_whole_targets || hints.tests_model() {
+    if hints.tests_model() {
         return None;
     }
     if let Some((row, cell)) =

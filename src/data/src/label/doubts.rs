@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{joined::is_sign, vocabulary::is_missing};
 use crate::{
-    source::{hints::Hints, remark::Remark},
+    source::remark::Remark,
     summary::counted,
     text::{folded, shown},
 };
@@ -22,13 +22,10 @@ const MIN_NEAREST: usize = 10;
 const SURPRISE: f64 = 20.0;
 
 /// Whether the targets of a test split are all the same, and so only stand in for the true ones.
-pub(crate) fn are_placeholders<T: PartialEq>(
-    mut targets: impl Iterator<Item = T>,
-    hints: &Hints,
-) -> bool {
+pub(crate) fn are_placeholders<T: PartialEq>(mut targets: impl Iterator<Item = T>) -> bool {
     let first = targets.next();
     let count = targets.try_fold(1, |count, other| (Some(other) == first).then_some(count + 1));
-    hints.behaviour().withholds_constant_tests && count >= Some(MIN_RECURRING)
+    count >= Some(MIN_RECURRING)
 }
 
 pub(crate) fn placeholder_warning(split: &str) -> Remark {

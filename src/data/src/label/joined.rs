@@ -52,8 +52,7 @@ impl Joining {
         let declared = declared
             .filter(|text| !hints.tests_model() || cells.iter().any(|cell| cell.contains(text)));
         // A model of version 0.7.0 may have learnt the halves of a name with parentheses.
-        let is_careful = hints.behaviour().reads_whole_targets
-            && (!hints.is_untyped || known.iter().all(|label| is_balanced(label)));
+        let is_careful = !hints.is_untyped || known.iter().all(|label| is_balanced(label));
         let mut joining = Self { declared, is_careful, ..Self::default() };
 
         let plain =
@@ -107,12 +106,6 @@ impl Joining {
             None if self.is_careful => split_carefully(cell, self.separator),
             None => cell.split(|sign| Some(sign) == self.separator).collect(),
         }
-    }
-
-    /// The hints have the rest.
-    pub(crate) fn key(&self) -> String {
-        let Self { separator, is_multi_hot, .. } = self;
-        format!("Joining {{ separator: {separator:?}, is_multi_hot: {is_multi_hot} }}")
     }
 
     pub(crate) fn labels(&self, cell: &str) -> BTreeSet<String> {

@@ -36,10 +36,6 @@ const JOINTS: [char; 7] = ['#', '|', ';', ',', '+', '/', ' '];
 
 /// The cells that mean "no label" beside these training labels. In a scale such as -1, 0 and 1, each is a class.
 pub(crate) fn unlabelled_marks(labels: &BTreeSet<&str>, hints: &Hints) -> Vec<&'static str> {
-    if !hints.behaviour().finds_unlabelled {
-        return Vec::new();
-    }
-
     let numbers = BTreeSet::from_iter(labels.iter().filter_map(|label| whole_number(label)));
     let known = BTreeSet::from_iter(hints.classes.iter().filter_map(|class| whole_number(class)));
     let mut marks = Vec::new();
@@ -137,11 +133,7 @@ pub(crate) fn regression_remark(column: &str, may_be_classes: bool) -> Remark {
 }
 
 /// Why a column with these labels, each with its number of samples, is refused as a quantity; `None` if it is not.
-pub(crate) fn quantity_refusal(
-    column: &str,
-    labels: &BTreeMap<String, usize>,
-    hints: &Hints,
-) -> Option<String> {
+pub(crate) fn quantity_refusal(column: &str, labels: &BTreeMap<String, usize>) -> Option<String> {
     // Leading zeros make a code.
     let number =
         |label: &String| label.parse::<i64>().ok().filter(|number| number.to_string() == *label);
@@ -149,8 +141,7 @@ pub(crate) fn quantity_refusal(
     let count = labels.len();
     // Classes recur, while rare amounts among zeros do not.
     let singles = labels.values().filter(|samples| **samples == 1).count();
-    let hardly_recur =
-        hints.behaviour().reads_whole_targets && singles >= MIN_SINGLES && singles * 4 >= count * 3;
+    let hardly_recur = singles >= MIN_SINGLES && singles * 4 >= count * 3;
     if (count <= MANY_LABELS && !hardly_recur) || is_named(CLASS_WORDS) {
         return None;
     }
@@ -185,7 +176,6 @@ mod tests {
             quantity_refusal(
                 column,
                 &numbers.map(|number| (number.to_string(), count(number))).collect(),
-                &Hints::default(),
             )
             .is_some()
         };
@@ -205,7 +195,7 @@ mod tests {
         for pattern in ["#", "# g", "#,5", "$#", "-#.5kg"] {
             assert!(quantity_remark(&names(pattern)).is_some(), "{pattern}");
             let counts = names(pattern).into_iter().map(|name| (name, 3)).collect();
-            assert!(quantity_refusal("weight", &counts, &Hints::default()).is_some(), "{pattern}");
+            assert!(quantity_refusal("weight", &counts).is_some(), "{pattern}");
         }
         for pattern in ["0#", "n#", "#-#"] {
             assert_eq!(quantity_remark(&names(pattern)), None);

@@ -120,9 +120,6 @@ impl ImageFlaw {
 
     pub(crate) const UNREADABLE: Self = Self::Format(LOCKED);
 
-    /// Under the rules of an earlier version.
-    pub(crate) const HEIC: Self = Self::Format(HEIC.is);
-
     #[cfg(feature = "heic")]
     pub(super) const UNUSUAL_HEIC: Self = Self::Format(UNUSUAL);
 

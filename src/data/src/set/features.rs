@@ -196,7 +196,7 @@ impl Data {
         let has_test_split = rows.iter().any(|row| row.is_test);
         let is_test = |row: usize| rows[row].is_test;
         let splitter = Splitter {
-            ranked_groups: hints.behaviour().groups_features.then_some(&found.for_split[..]),
+            ranked_groups: Some(&found.for_split[..]),
             is_test: (has_test_split && reading.share() > 0.0).then_some(&is_test),
             ..found.splitter(reading, hints)
         };

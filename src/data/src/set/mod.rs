@@ -259,6 +259,11 @@ impl Data {
         self.content.shape
     }
 
+    /// Whether this is its [`Data::id`].
+    pub fn has_id(&self, id: &str) -> bool {
+        self.id() == id
+    }
+
     /// Names the content: equal ids on two machines mean equal bytes.
     pub fn id(&self) -> &str {
         // It hashes the manifest, so it does not depend on paths, file names or compression.

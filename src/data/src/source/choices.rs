@@ -15,15 +15,6 @@ pub enum DateOrder {
     MonthFirst,
 }
 
-impl DateOrder {
-    pub(crate) fn key(self) -> &'static str {
-        match self {
-            Self::DayFirst => "DayFirst",
-            Self::MonthFirst => "MonthFirst",
-        }
-    }
-}
-
 /// Whether `1.250` is a little more than one, or more than a thousand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -63,15 +54,6 @@ pub enum LabelSource {
 }
 
 impl LabelSource {
-    pub(crate) fn key(self) -> &'static str {
-        match self {
-            Self::Folders => "Folders",
-            Self::InnerFolders => "InnerFolders",
-            Self::List => "List",
-            Self::Names => "Names",
-        }
-    }
-
     pub(crate) fn are_folders(self) -> bool {
         matches!(self, Self::Folders | Self::InnerFolders)
     }
@@ -90,17 +72,6 @@ pub enum GroupBy {
     Name,
     /// A column of the table, or of the list of labels.
     Column(String),
-}
-
-impl GroupBy {
-    pub(crate) fn key(&self) -> String {
-        match self {
-            Self::None => "None".to_owned(),
-            Self::Folder => "Folder".to_owned(),
-            Self::Name => "Name".to_owned(),
-            Self::Column(name) => format!("Column({name:?})"),
-        }
-    }
 }
 
 impl From<String> for GroupBy {

@@ -55,15 +55,6 @@ impl Declarations {
     pub(crate) fn is_empty(&self) -> bool {
         *self == Self::NONE
     }
-
-    /// Its text in the key of a cache. It is empty without declarations, as in the keys of earlier versions.
-    pub(crate) fn key(&self) -> String {
-        if self.is_empty() {
-            String::new()
-        } else {
-            serde_json::to_string(self).unwrap_or_default()
-        }
-    }
 }
 
 #[cfg(test)]

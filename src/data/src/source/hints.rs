@@ -7,9 +7,7 @@ use super::{
     declarations::Declarations,
 };
 use crate::{
-    compat::{Behaviour, Rules},
     conventions::Details,
-    key::option_key,
     label::targets::Task,
     picture::tones::Tones,
     split::{Fingerprint, division::record::SplitPlan},
@@ -32,8 +30,6 @@ pub struct Hints {
     pub tones: Option<Tones>,
     /// Whether new tones may decode JPEG files faster, and to slightly other pixels.
     pub fast_decode: bool,
-    /// The version whose choice of samples to follow.
-    pub rules: Rules,
     /// The columns of a table that are no inputs.
     pub ignored: Vec<String>,
     /// The columns of a table that are free text, unless a model's inputs decide that.
@@ -119,57 +115,6 @@ impl Hints {
         }
     }
 
-    /// The hints' part of the key of a cached set of images. With the ranked rule, it is that of version 0.5.0.
-    /// The rest of the split is in the stamp, so that each continued run replaces the set of the one before.
-    pub fn cache_key(&self) -> String {
-        let Self {
-            label,
-            task: _,
-            label_columns,
-            label_separator,
-            classes,
-            tones,
-            rules,
-            ignored,
-            is_detailed,
-            are_classes,
-            labels,
-            group_by,
-            seen,
-            date_order,
-            unordered_dates,
-            percentages,
-            split,
-            has_inherited_inputs: _,
-            is_federated: _,
-            fast_decode: _,
-            text: _,
-            is_bag_of_words: _,
-            declared,
-            is_untyped: _,
-            number_size: _,
-            has_decimal_comma: _,
-        } = self;
-
-        let tones = option_key(tones.as_ref().map(Tones::key));
-        let rules = rules.key();
-        let declared = declared.key();
-        let labels = option_key(labels.map(LabelSource::key));
-        let group_by = option_key(group_by.as_ref().map(GroupBy::key));
-        let date_order = option_key(date_order.map(DateOrder::key));
-        let rule = if split.rule == SplitRule::Stable { " stable" } else { "" };
-        let task = match self.named_task() {
-            None | Some(Task::Classification) => String::new(),
-            Some(task) => format!(" {} {label_columns:?} {label_separator:?}", task.name()),
-        };
-        format!(
-            "Hints {{ label: {label:?}, classes: {classes:?}, tones: {tones}, rules: {rules}, \
-             ignored: {ignored:?}, is_detailed: {is_detailed}, are_classes: {are_classes}, labels: {labels}, \
-             group_by: {group_by}, seen: {seen:?}, date_order: {date_order}, \
-             unordered_dates: {unordered_dates:?}, percentages: {percentages:?} }}{rule}{task}{declared}"
-        )
-    }
-
     /// The task, unless the data decides it.
     pub(crate) fn named_task(&self) -> Option<Task> {
         if self.label_columns.is_empty() { self.task } else { Some(Task::Multilabel) }
@@ -187,18 +132,11 @@ impl Hints {
 
     /// Whether a column that is refused as a quantity is learnt as a number instead.
     pub(crate) fn may_choose_regression(&self) -> bool {
-        self.behaviour().chooses_regression
-            && self.named_task().is_none()
-            && self.refuses_quantities()
+        self.named_task().is_none() && self.refuses_quantities()
     }
 
     pub(crate) fn with_task(&self, task: Task) -> Self {
         Self { task: Some(task), ..self.clone() }
-    }
-
-    /// Whether a table keeps the types that its file declares. Commands that spell out a run keep their ids instead.
-    pub(crate) fn keeps_types(&self) -> bool {
-        self.behaviour().keeps_declared_types && !self.is_untyped && !self.split.is_unrecorded
     }
 
     /// Whether the files are read for a model that does not learn from them.
@@ -208,13 +146,7 @@ impl Hints {
 
     /// The name of the number that a model has learnt, and its size in training.
     pub(crate) fn target_size(&self) -> Option<(String, f64)> {
-        let is_used = self.behaviour().reads_whole_targets;
-        self.classes.first().cloned().zip(self.number_size).filter(|_| is_used)
-    }
-
-    /// Whether rows with equal inputs stay together. Runs with the ranked split keep their groups, and so their ids.
-    pub(crate) fn groups_by_inputs(&self) -> bool {
-        self.behaviour().has_one_grouping && self.splits_stably()
+        self.classes.first().cloned().zip(self.number_size)
     }
 
     /// What messages call the quality of a model.
@@ -222,25 +154,13 @@ impl Hints {
         if self.expects_classes() { "accuracy" } else { "score" }
     }
 
-    pub(crate) fn behaviour(&self) -> &'static Behaviour {
-        self.rules.behaviour()
-    }
-
     /// Whether groups are held out by their own hashes, rather than by rank.
     pub(crate) fn splits_stably(&self) -> bool {
-        self.behaviour().has_stable_split && self.split.rule == SplitRule::Stable
-    }
-
-    /// Whether numbers order the rows by value. Runs with the ranked split keep their order, and so their ids.
-    pub(crate) fn may_reorder(&self) -> bool {
-        self.behaviour().orders_rows_by_value && self.split.rule == SplitRule::Stable
+        self.split.rule == SplitRule::Stable
     }
 
     /// Whether labels that look like a quantity are refused. A model's classes settle the question.
     pub(crate) fn refuses_quantities(&self) -> bool {
-        self.behaviour().refuses_quantities
-            && self.expects_classes()
-            && !self.insists_on_classes()
-            && self.classes.is_empty()
+        self.expects_classes() && !self.insists_on_classes() && self.classes.is_empty()
     }
 }

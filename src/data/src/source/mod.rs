@@ -124,18 +124,15 @@ impl Source {
         Some(self)
     }
 
-    /// Its text in the key of a cache, which never changes.
-    #[doc(hidden)]
-    pub fn key(&self) -> String {
+    /// Its file or folder; `None` for generated digits.
+    pub fn path(&self) -> Option<&std::path::Path> {
         match self {
-            Self::Digits { train, test, seed } => {
-                format!("Digits {{ train: {train}, test: {test}, seed: {seed} }}")
-            }
-            Self::Mnist { dir } => format!("Mnist {{ dir: {dir:?} }}"),
-            Self::Cifar10 { dir } => format!("Cifar10 {{ dir: {dir:?} }}"),
-            Self::Folder { path } => format!("Folder {{ path: {path:?} }}"),
-            Self::Npz { file } => format!("Npz {{ file: {file:?} }}"),
-            Self::Csv { path, label } => format!("Csv {{ path: {path:?}, label: {label:?} }}"),
+            Self::Digits { .. } => None,
+            Self::Mnist { dir: path }
+            | Self::Cifar10 { dir: path }
+            | Self::Folder { path }
+            | Self::Csv { path, .. }
+            | Self::Npz { file: path } => Some(path),
         }
     }
 }

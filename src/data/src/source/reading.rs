@@ -1,6 +1,6 @@
 //! Options for reading files. They change the set's content, and so its id.
 
-use crate::{column::Column, error::DataError, key::list_key, limits::MAX_PIXELS};
+use crate::{column::Column, error::DataError, limits::MAX_PIXELS};
 
 /// The default side for images that differ in size or are too large.
 pub(crate) const SIDE: usize = 64;
@@ -54,17 +54,6 @@ impl Reading {
         let side = self.image_size.map(|side| ["--image-size".to_owned(), side.to_string()]);
         let share = self.test_share.map(|share| ["--test-share".to_owned(), share.to_string()]);
         side.into_iter().chain(share).flatten().collect()
-    }
-
-    /// Its text in the key of a cache, which never changes.
-    #[doc(hidden)]
-    pub fn key(&self) -> String {
-        let Self { image_size, test_share, colour, test_only, table } = self;
-        let table = list_key(table.iter().map(Column::key));
-        format!(
-            "Reading {{ image_size: {image_size:?}, test_share: {test_share:?}, colour: {colour}, \
-             test_only: {test_only}, table: {table} }}"
-        )
     }
 
     pub(crate) fn share(&self) -> f64 {

@@ -51,8 +51,6 @@ pub enum Remark {
     },
     /// The labels or the files may not be what the user takes them for.
     Doubt(String),
-    /// An earlier version made another set of such files.
-    NewerLayout(String),
     /// A finding on which nothing depends.
     Other(String),
     /// So many images are held out only together with others.
@@ -124,7 +122,7 @@ impl fmt::Display for Remark {
         let advice = "remove or convert those that should show something";
         write!(f, "{images} of a single colour, such as {example} ({advice})")
     }
-    Self::Leak { text, .. } | Self::Doubt(text) | Self::NewerLayout(text) | Self::Other(text) => {
+    Self::Leak { text, .. } | Self::Doubt(text)  | Self::Other(text) => {
                 f.write_str(text)
             }
         }

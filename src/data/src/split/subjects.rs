@@ -36,15 +36,6 @@ pub(crate) struct ListColumn {
     pub(crate) cells: Vec<Option<String>>,
 }
 
-impl ListColumn {
-    pub(crate) fn key(&self) -> String {
-        let Self { name, is_subject, is_id, cells } = self;
-        format!(
-            "ListColumn {{ name: {name:?}, is_subject: {is_subject}, is_id: {is_id}, cells: {cells:?} }}"
-        )
-    }
-}
-
 pub(crate) struct Subjects {
     pub(super) source: GroupBy,
     /// For each row.
@@ -66,7 +57,7 @@ pub(super) fn find(
     columns: &[ListColumn],
     hints: &Hints,
 ) -> Result<Option<Subjects>, String> {
-    if !hints.behaviour().groups_by_subject || hints.group_by == Some(GroupBy::None) {
+    if hints.group_by == Some(GroupBy::None) {
         return Ok(None);
     }
     let mut all = candidates(samples, names, columns);
@@ -167,7 +158,7 @@ impl Subjects {
         let what = self.in_words();
         if self.are_used {
             let groups = counted(self.count(), "group");
-            return Remark::NewerLayout(format!(
+            return Remark::Other(format!(
                 "images with the same {what} form {groups}, which are held out together (--group-by)"
             ));
         }

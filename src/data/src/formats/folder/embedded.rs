@@ -12,7 +12,6 @@ use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 
 use super::{listing::OnListed, walk::all_files};
 use crate::{
-    compat::Behaviour,
     contents::names::{Medium, ending, is_photo, missing_shards, partitions},
     error::{DataError, start_of, unreadable},
     formats::{
@@ -89,7 +88,7 @@ impl Shards {
             return Some(all);
         }
 
-        let (first, _) = all_files(&FileTree::preview(path).ok()?, Behaviour::default()).ok()?;
+        let (first, _) = all_files(&FileTree::preview(path).ok()?).ok()?;
         if first.iter().filter(|file| is_photo(&file.name)).count() >= PREVIEW_PHOTOS
             || !first.iter().any(|file| has_parquet_ending(&file.name))
         {
@@ -97,7 +96,7 @@ impl Shards {
         }
 
         let tree = FileTree::open(path, Medium::AllFiles, &Default::default()).ok()?;
-        let (files, _) = all_files(&tree, Behaviour::default()).ok()?;
+        let (files, _) = all_files(&tree).ok()?;
         let mut has_photos = false;
         for file in files {
             let whole = path.join(path_from_bytes(&file.name));
@@ -115,11 +114,6 @@ impl Shards {
         has_photos.then_some(all)
     }
 
-    pub(super) fn following(mut self, behaviour: Behaviour) -> Self {
-        self.expected.behaviour = behaviour;
-        self
-    }
-
     /// The path of a file below the folder of the set; the name of a single file.
     fn relative<'a>(&self, file: &'a Path) -> &'a Path {
         let root = if self.root == file { file.parent() } else { Some(&*self.root) };
@@ -130,11 +124,7 @@ impl Shards {
         // Folders that each hold their own splits are folds, and share their photos.
         let is_split =
             file.file_name().and_then(|name| Split::of(&name.to_string_lossy())).is_some();
-        if self.expected.behaviour.joins_partitions && !is_split {
-            partitions(self.relative(file)).count()
-        } else {
-            0
-        }
+        if is_split { 0 } else { partitions(self.relative(file)).count() }
     }
 
     fn open(&self, file: &Path) -> Result<ParquetFile, DataError> {
@@ -258,11 +248,8 @@ impl Shards {
         }
 
         for ((split, list), position) in lists.iter().zip(FIRST_LIST..) {
-            let mut name = "columns.csv".to_owned();
-            if hints.behaviour().prefers_image_column {
-                let path = self.relative(&list.first).as_os_str().as_encoded_bytes();
-                name = percent_encode(path, NON_ALPHANUMERIC).to_string();
-            }
+            let path = self.relative(&list.first).as_os_str().as_encoded_bytes();
+            let name = percent_encode(path, NON_ALPHANUMERIC);
             _ = index.add(format!("{split}/{name}").as_bytes(), Node::File(position));
         }
         let lists = Vec::from_iter(lists.into_values().map(|list| list.table.finish()));

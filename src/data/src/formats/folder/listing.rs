@@ -40,12 +40,6 @@ pub(crate) struct ListedTarget {
     pub(crate) column: String,
 }
 
-impl ListedTarget {
-    pub(crate) fn key(&self) -> String {
-        format!("ListedTarget {{ form: {}, column: {:?} }}", self.form.key(), self.column)
-    }
-}
-
 /// The samples of a set.
 pub(crate) struct Inventory {
     /// Sorted names; a label is an index into them. With a `target`, they are its different values as cells.
@@ -63,7 +57,6 @@ pub(crate) struct Inventory {
     pub(crate) remarks: Vec<Remark>,
     /// The other files, which the remarks do not have yet.
     pub(crate) left: UnusedFiles,
-    pub(crate) has_variants: bool,
     /// Whether a table names its samples, with their labels or not.
     pub(crate) is_listed: bool,
 }
@@ -71,11 +64,7 @@ pub(crate) struct Inventory {
 impl Inventory {
     /// All remarks, with that on the unused files.
     pub(crate) fn all_remarks(&self) -> Vec<Remark> {
-        let unused = self.left.remark().map(if self.has_variants {
-            Remark::NewerLayout
-        } else {
-            Remark::Other
-        });
+        let unused = self.left.remark().map(Remark::Other);
         self.remarks.iter().cloned().chain(unused).collect()
     }
 }

@@ -22,15 +22,12 @@ use super::{
 };
 use crate::{
     cancelled::TryWatch,
-    compat::Behaviour,
     contents::names::Medium,
     error::DataError,
     file_type,
-    key::list_key,
     picture::ImageFlaw,
     set::Data,
     source::{hints::Hints, reading::Reading, remark::Remark},
-    split::subjects::ListColumn,
     store::workspace::Workspace,
     text::path_from_bytes,
 };
@@ -100,7 +97,7 @@ pub fn visit_images(
         let remarks = Vec::from_iter(found.all_remarks().iter().map(Remark::to_string));
         (found.classes, found.splits, remarks)
     } else {
-        let (images, left) = walk::all_files(tree, Behaviour::default())?;
+        let (images, left) = walk::all_files(tree)?;
         (Vec::new(), [images, Vec::new()], left.remark().into_iter().collect())
     };
 
@@ -142,8 +139,7 @@ pub fn images_below(
 /// The paths that [`images_below`] would visit, relative to the folder. `None` if that cannot be listed.
 pub fn image_paths(folder: &Path) -> Option<Vec<PathBuf>> {
     let tree = open_tree(folder, &Hints::default()).ok()?;
-    let behaviour = Behaviour { skips_variants: false, ..Behaviour::default() };
-    let (images, _) = walk::all_files(&tree, behaviour).ok()?;
+    let (images, _) = walk::all_files_with_variants(&tree).ok()?;
     Some(images.iter().map(|image| path_from_bytes(&image.name)).collect())
 }
 
@@ -159,15 +155,14 @@ pub(super) fn stamp(path: &Path, reading: &Reading, hints: &Hints) -> Option<Str
         // A list can change the labels and the split of the same files.
         let labels =
             found.splits.map(|images| images.iter().map(|image| image.class).collect::<Vec<_>>());
-        let Inventory { classes, prefixes, has_test_split, .. } = found;
-        let columns = list_key(found.columns.iter().map(ListColumn::key));
+        let Inventory { classes, prefixes, has_test_split, columns, .. } = found;
         let remarks = Vec::from_iter(found.remarks.iter().map(Remark::to_string));
         let rest = format!(
-            "({labels:?}, {classes:?}, {prefixes:?}, {has_test_split}, {columns}, {remarks:?})"
+            "({labels:?}, {classes:?}, {prefixes:?}, {has_test_split}, {columns:?}, {remarks:?})"
         );
         all.update(rest.as_bytes());
         if let Some(target) = found.target {
-            all.update(target.key().as_bytes());
+            all.update(format!("{target:?}").as_bytes());
         }
     } else {
         add_file(&mut all, &path.canonicalize().ok()?)?;
@@ -218,8 +213,7 @@ impl ImageList {
         }
         let tree = FileTree::open(path, Medium::Images, &Hints::default())?;
         // With the masks, which some runs have among their samples.
-        let behaviour = Behaviour { skips_variants: false, ..Behaviour::default() };
-        let (images, mut left) = walk::all_files(&tree, behaviour)?;
+        let (images, mut left) = walk::all_files_with_variants(&tree)?;
         left.forget_containers(shards.iter().flat_map(Shards::paths).count());
         let remark =
             column.into_iter().chain(left.remark()).reduce(|one, other| one + "; " + &other);

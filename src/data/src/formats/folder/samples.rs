@@ -101,7 +101,7 @@ pub(super) fn list(
         names,
         targets,
         train_count,
-        files: Files::new(&path, addresses, hints.behaviour(), threads),
+        files: Files::new(&path, addresses, threads),
         max_bytes,
     })
 }
@@ -259,7 +259,7 @@ fn conventions(
 /// Earlier versions left these images out, so their runs have another set.
 fn heic_remark(findings: &Findings) -> Option<Remark> {
     let count = findings.originals().filter(|file| file.is_heic).count();
-    (count > 0).then(|| Remark::NewerLayout(format!("{} in HEIC", counted(count, "image"))))
+    (count > 0).then(|| Remark::Other(format!("{} in HEIC", counted(count, "image"))))
 }
 
 /// A remark on the images that cannot be used. They are an error only if they have emptied a class or the test split.
@@ -299,7 +299,7 @@ fn divide<'a>(
     remarks: &mut Vec<Remark>,
 ) -> Result<Divided<'a>, String> {
     let groups = photos.groups(hints)?;
-    let are_used = hints.behaviour().holds_out_groups && reading.share() < 1.0;
+    let are_used = reading.share() < 1.0;
     let is_test = |row| Some(row) >= first_test;
     let splitter = Splitter {
         ranked_groups: are_used.then_some(&groups.for_split[..]),

@@ -10,8 +10,7 @@ use super::{
     listing::{Inventory, ListedFile, Seen, Survey},
 };
 use crate::{
-    compat::Behaviour,
-    contents::names::{Medium, UNSURE_FOLDER, is_basic_image, is_heic, is_ignored},
+    contents::names::{Medium, UNSURE_FOLDER, is_ignored},
     error::DataError,
     formats::tree::{Address, Entry, FileTree, Kind},
     label::MAX_CLASSES,
@@ -47,11 +46,11 @@ enum Fate {
 
 struct Walk<'a> {
     tree: &'a FileTree,
-    behaviour: Behaviour,
     /// Whether the name of an image begins with the folders around its class.
     is_nested: bool,
     left: UnusedFiles,
-    has_variants: bool,
+    /// Whether masks and other variants of the photos are samples too.
+    keeps_variants: bool,
     /// Whether a folder that cannot be listed stands among the files, where reading it fails in its turn.
     keeps_unreadable: bool,
     folders: usize,
@@ -73,14 +72,14 @@ pub(super) fn by_folders(
     test_only: bool,
     hints: &Hints,
 ) -> (Result<Inventory, DataError>, Seen) {
-    let mut walk = Walk::new(tree, *hints.behaviour());
+    let mut walk = Walk::new(tree);
     let found = inventory(&mut walk, test_only, hints);
     walk.seen.is_unclear = matches!(&found, Err(DataError::Table { .. }));
     (found, walk.seen)
 }
 
-pub(super) fn survey(tree: &FileTree, hints: &Hints) -> Result<Survey, DataError> {
-    let mut walk = Walk { lists: Some(Vec::new()), ..Walk::new(tree, *hints.behaviour()) };
+pub(super) fn survey(tree: &FileTree) -> Result<Survey, DataError> {
+    let mut walk = Walk { lists: Some(Vec::new()), ..Walk::new(tree) };
     let mut images = Vec::new();
     walk.folder(&mut vec![tree.root()], &[], 0, &mut images)?;
     Ok(Survey { images, lists: walk.lists.unwrap_or_default(), left: walk.left })
@@ -149,7 +148,6 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
         prefixes,
         has_class_folders: [!walk.is_nested; 2],
         left: take(&mut walk.left),
-        has_variants: walk.has_variants,
         is_listed: false,
         has_test_split: has_test,
         columns: Vec::new(),
@@ -158,12 +156,20 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
 }
 
 /// All samples by their whole paths, regardless of the layout.
-pub(crate) fn all_files(
+pub(crate) fn all_files(tree: &FileTree) -> Result<(Vec<ListedFile>, UnusedFiles), DataError> {
+    walk_whole(Walk::new(tree))
+}
+
+/// As [`all_files`], with masks and other variants of the photos.
+pub(super) fn all_files_with_variants(
     tree: &FileTree,
-    behaviour: Behaviour,
 ) -> Result<(Vec<ListedFile>, UnusedFiles), DataError> {
-    let behaviour = Behaviour { reads_heic: true, ..behaviour };
-    let mut walk = Walk { keeps_unreadable: true, ..Walk::new(tree, behaviour) };
+    walk_whole(Walk { keeps_variants: true, ..Walk::new(tree) })
+}
+
+fn walk_whole(mut walk: Walk<'_>) -> Result<(Vec<ListedFile>, UnusedFiles), DataError> {
+    let tree = walk.tree;
+    walk.keeps_unreadable = true;
     let mut images = Vec::new();
     walk.folder(&mut vec![tree.root()], &[], 0, &mut images)?;
     if walk.left.folders().next().is_some() {
@@ -175,7 +181,7 @@ pub(crate) fn all_files(
 /// Counts the files that are neither `used` nor left out so far, so that the numbers add up to what the tree has.
 pub(super) fn settle(tree: &FileTree, left: &mut UnusedFiles, used: usize) {
     let tree = tree.with_medium(Medium::Nothing);
-    let mut walk = Walk::new(&tree, Behaviour::default());
+    let mut walk = Walk::new(&tree);
     // Past the limit of folders, the unused ones are only named.
     drop(walk.folder(&mut vec![tree.root()], &[], 0, &mut Vec::new()));
     left.settle(walk.left.total().saturating_sub(used));
@@ -223,15 +229,13 @@ fn label(
 }
 
 impl<'a> Walk<'a> {
-    fn new(tree: &'a FileTree, behaviour: Behaviour) -> Self {
+    fn new(tree: &'a FileTree) -> Self {
         Self {
             tree,
-            behaviour,
             is_nested: false,
             left: UnusedFiles::default(),
             keeps_unreadable: false,
-            has_variants: false,
-
+            keeps_variants: false,
             folders: 0,
             seen: Seen::default(),
             lists: None,
@@ -245,15 +249,14 @@ impl<'a> Walk<'a> {
         hints: &Hints,
     ) -> Option<Remark> {
         let tested = BTreeSet::from_iter(splits[1].iter().map(|member| member.entry.name.clone()));
-        let may_lack_labels = self.behaviour.finds_unlabelled
-            && hints.labels != Some(LabelSource::Folders)
+        let may_lack_labels = hints.labels != Some(LabelSource::Folders)
             && (!tested.is_empty() || self.tree.medium().has_texts());
 
         let mut found = Vec::new();
         for members in splits {
             let unlabelled = members.extract_if(.., |Member { entry, .. }| {
                 let name = String::from_utf8_lossy(&entry.name).into_owned();
-                let is_named = (name == UNSURE_FOLDER && self.behaviour.skips_unsure_folder)
+                let is_named = name == UNSURE_FOLDER
                     || (may_lack_labels
                         && has_word(UNLABELLED, &words(&name).concat())
                         && !tested.contains(&entry.name));
@@ -266,7 +269,7 @@ impl<'a> Walk<'a> {
             self.leave_out(name, Kind::Folder);
         }
         let name = shown_bytes(found.iter().find(|name| *name != UNSURE_FOLDER.as_bytes())?);
-        Some(Remark::NewerLayout(format!(
+        Some(Remark::Other(format!(
             "{name}/ is taken for samples without a label (--labels folders makes it a class)"
         )))
     }
@@ -279,18 +282,12 @@ impl<'a> Walk<'a> {
         self.tree.medium() == Medium::EmbeddedImages || is_list(name)
     }
 
-    fn reads_format(&self, image: &[u8]) -> bool {
-        (self.behaviour.reads_more_image_formats || is_basic_image(image))
-            && (self.behaviour.reads_heic || !is_heic(image))
-    }
-
     /// The fate of an entry within a class, as far as its name and kind tell.
     fn fate(&self, name: &[u8], kind: Kind) -> Fate {
         let medium = self.tree.medium();
-        let is_unread = medium == Medium::Images && !self.reads_format(name);
         match kind {
             _ if is_ignored(name) => Fate::Hidden,
-            Kind::File if medium.takes(name) && !is_unread => Fate::Sample,
+            Kind::File if medium.takes(name) => Fate::Sample,
             Kind::File if self.wants_list(name) => Fate::List,
             Kind::File => Fate::Foreign,
             Kind::Folder => Fate::Entered,
@@ -411,17 +408,15 @@ impl<'a> Walk<'a> {
         };
         let has_photos = self.tree.medium() == Medium::Images;
         // Sets for segmentation have masks/ beside images/.
-        let has_masks = has_photos
-            && self.behaviour.skips_mask_folders
-            && entries.iter().any(|entry| entry.name.eq_ignore_ascii_case(b"images"));
-        let variants = if has_photos && self.behaviour.skips_variants {
-            variants::among(&entries, self.behaviour.reads_heic)
+        let has_masks =
+            has_photos && entries.iter().any(|entry| entry.name.eq_ignore_ascii_case(b"images"));
+        let variants = if has_photos && !self.keeps_variants {
+            variants::among(&entries)
         } else {
             BTreeSet::new()
         };
         for Entry { name, location, kind } in entries {
             let is_variant = variants.contains(&name);
-            self.has_variants |= is_variant;
             let fate = match self.fate(&name, kind) {
                 Fate::Sample if is_variant => Fate::LeftOut(VARIANTS),
                 Fate::Entered if has_masks && name.eq_ignore_ascii_case(b"masks") => {

@@ -84,7 +84,7 @@ pub(super) fn choose(
     file: &Path,
     expected: &Expected,
 ) -> io::Result<Columns> {
-    let keeps_types = expected.behaviour.keeps_declared_types;
+    let keeps_types = !expected.is_untyped;
     // pandas describes the columns in their first order, also those that have become folders.
     let mut described = BTreeMap::new();
     for (at, about) in footer.pandas["columns"].as_array().into_iter().flatten().enumerate() {
@@ -109,9 +109,7 @@ pub(super) fn choose(
     add_partitions(&mut roles, file, expected, |name| described.get(name).map(|(at, _)| *at));
 
     let image = roles.iter().position(|(name, role)| {
-        expected.behaviour.prefers_image_column
-            && name.eq_ignore_ascii_case("image")
-            && matches!(role, Role::Photos { .. })
+        name.eq_ignore_ascii_case("image") && matches!(role, Role::Photos { .. })
     });
     for (at, (name, role)) in roles.into_iter().enumerate() {
         let column = columns.names.len();
@@ -158,10 +156,7 @@ fn add_partitions(
         let name = percent_decoded(key).into_owned();
         // A single partition may be named, if its column is asked for.
         let is_wanted = depth < expected.partition_depth || expected.needs(&name);
-        if is_wanted
-            && expected.behaviour.joins_partitions
-            && roles.iter().all(|(other, _)| *other != name)
-        {
+        if is_wanted && roles.iter().all(|(other, _)| *other != name) {
             // Without a known place it comes first, where it does not pass for the label.
             let before = roles.iter().rposition(|(other, _)| place(other) < place(&name));
             let value = percent_decoded(if value == NULL_FOLDER { "" } else { value });
@@ -255,7 +250,7 @@ fn is_wanted_vector(
     start: &Start,
     expected: &Expected,
 ) -> io::Result<bool> {
-    if !expected.behaviour.keeps_declared_types || leaf.kind == Kind::Other {
+    if expected.is_untyped || leaf.kind == Kind::Other {
         return Ok(false);
     }
     Ok(if expected.needs(name) || expected.is_target(name) {

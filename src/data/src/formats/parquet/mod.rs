@@ -136,7 +136,7 @@ impl ParquetFile {
     /// Fails if a column is needed that has no form as text.
     pub(crate) fn check(&self, expected: &Expected) -> io::Result<()> {
         match expected.missed(self.names(), &self.columns.unread) {
-            Some(name) if expected.behaviour.keeps_declared_types => Err(invalid(&format!(
+            Some(name) if !expected.is_untyped => Err(invalid(&format!(
                 "`{}` holds vectors, or nested or binary values; write one value in each cell, or a flat list \
                  for --task multilabel; or learn another column (--target COLUMN)",
                 shown(name)

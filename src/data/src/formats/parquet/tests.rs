@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::*;
-use crate::{Rules, fixtures::corrupted, label::targets::Task};
+use crate::{fixtures::corrupted, label::targets::Task};
 
 const TRAIN: &str = "photos/data/train-00000-of-00002";
 
@@ -31,8 +31,8 @@ fn multilabel() -> Expected {
     Expected { task: Task::Multilabel, ..Expected::default() }
 }
 
-fn released() -> Expected {
-    Expected { behaviour: *Rules::V07.behaviour(), ..Expected::default() }
+fn untyped() -> Expected {
+    Expected { is_untyped: true, ..Expected::default() }
 }
 
 fn lines(file: &ParquetFile) -> io::Result<Vec<String>> {
@@ -79,8 +79,8 @@ fn cells_are_those_that_pandas_writes() {
 }
 
 #[test]
-fn version_0_7_joins_flat_lists_and_names_other_nested_columns() {
-    let file = open_for("nested", &released());
+fn an_untyped_model_joins_flat_lists_and_names_other_nested_columns() {
+    let file = open_for("nested", &untyped());
     let expected = ["tags,classes,make,photo", "a|b,dog|cat,BMW,", ",,P1,", "c,cat,,"];
     assert_eq!(lines(&file).unwrap(), expected);
     assert_eq!(
@@ -88,14 +88,14 @@ fn version_0_7_joins_flat_lists_and_names_other_nested_columns() {
         ["audio", "second", "point", "map", "grid", "vector", "raw", "__index_level_0__"]
     );
     assert_eq!(file.types().count(), 0);
-    assert!(open_for("plants", &released()).types().eq((0..3).map(|at| (at, ColumnType::Number))));
+    assert!(open_for("plants", &untyped()).types().eq((0..3).map(|at| (at, ColumnType::Number))));
     assert_eq!(file.photo_column(), Some(3));
     assert_eq!(photos(&file, &[0]).unwrap(), [None]);
 }
 
 #[test]
-fn version_0_7_reads_times_in_utc() {
-    let lines = lines(&open_for("times", &released())).unwrap();
+fn an_untyped_model_reads_times_in_utc() {
+    let lines = lines(&open_for("times", &untyped())).unwrap();
     assert!(
         lines[1].starts_with("2024-03-10 09:59:59+00:00,2024-03-10 09:59:59+00:00,"),
         "{lines:?}"
@@ -105,7 +105,7 @@ fn version_0_7_reads_times_in_utc() {
 #[test]
 fn a_zone_that_is_not_used_is_named() {
     assert!(open("times").remarks().is_empty());
-    let said = open_for("times", &released()).remarks().concat();
+    let said = open_for("times", &untyped()).remarks().concat();
     assert!(said.contains("are read in UTC (a model trained anew"), "{said}");
 
     let unknown = open("unknown_zone");
@@ -115,7 +115,7 @@ fn a_zone_that_is_not_used_is_named() {
     let zones = open("zones");
     assert_eq!(lines(&zones).unwrap()[1], "1970-01-01 00:00:00+00:00,1970-01-01 01:00:00+01:00");
     assert!(zones.remarks().is_empty());
-    assert_eq!(open_for("zones", &released()).remarks().len(), 1);
+    assert_eq!(open_for("zones", &untyped()).remarks().len(), 1);
 }
 
 #[test]

@@ -83,10 +83,9 @@ impl Grouping {
     pub(super) fn of(table: &LabelledRows, hints: &Hints) -> Result<Self, DataError> {
         let sheet = &table.sheet;
         let label = table.column;
-        let searched = if hints.behaviour().holds_out_groups { sheet.names().len() } else { 0 };
         let inputs =
             Vec::from_iter(hints.declared.categorical.iter().filter_map(|name| sheet.find(name)));
-        let others = (0..searched)
+        let others = (0..sheet.names().len())
             .filter(|at| *at != label && !table.unused.contains_key(at) && !inputs.contains(at));
         let candidates: Vec<_> =
             others.filter_map(|column| Some((groups(sheet, column, label)?, column))).collect();

@@ -123,7 +123,7 @@ impl<'a> Candidates<'a> {
             unused: Unused::new(),
         };
 
-        if hints.behaviour().weighs_label_columns && sheet.header().is_some() {
+        if sheet.header().is_some() {
             all.narrow();
         }
         Ok(all)
@@ -166,11 +166,7 @@ impl<'a> Candidates<'a> {
     /// if each row has a single 1 among them, or a few rows none.
     pub(super) fn one_hot(&self) -> Option<OneHot> {
         let sheet = self.sheet;
-        if self.is_named
-            || !self.hints.behaviour().weighs_label_columns
-            || !self.hints.expects_classes()
-            || sheet.find(OneHot::NAME).is_some()
-        {
+        if self.is_named || !self.hints.expects_classes() || sheet.find(OneHot::NAME).is_some() {
             return None;
         }
 
@@ -250,29 +246,30 @@ impl<'a> Candidates<'a> {
             };
             sheet.error_at(None, None, reason.to_owned())
         })?;
-        let mut doubt = None;
-        if self.hints.behaviour().weighs_label_columns {
-            let cells = sheet.as_cells();
-            self.free.retain(|other| *other != column);
-            let twins =
-                Vec::from_iter(self.free.extract_if(.., |other| cells.are_alike(column, *other)));
-            // Joined labels hardly repeat, so only free text speaks against such a column.
-            let may_have_rivals = self.hints.expects_classes()
-                || (is_text(sheet, column) && !may_name_label(&sheet.names()[column]));
-            if self.settled.is_none() && may_have_rivals {
-                doubt = self.check_rivals(column)?;
-            }
-            // Without a text, a twin with an unrelated name may be the true input, so it only gets a warning.
-            let own_words = words(&sheet.names()[column]);
-            let has_text = !twins.is_empty() && main_text(sheet, column).is_some();
-            if holds_classes(sheet, column) && sheet.names().len() > twins.len() + 1 {
-                for twin in twins {
-                    let is_spelling = words(&sheet.names()[twin])
-                        .iter()
-                        .any(|word| own_words.contains(word) || has_word(SPELLINGS, word));
-                    if has_text || is_spelling {
-                        self.unused.insert(twin, "it repeats the label");
-                    }
+
+        let cells = sheet.as_cells();
+        self.free.retain(|other| *other != column);
+        let twins =
+            Vec::from_iter(self.free.extract_if(.., |other| cells.are_alike(column, *other)));
+        // Joined labels hardly repeat, so only free text speaks against such a column.
+        let may_have_rivals = self.hints.expects_classes()
+            || (is_text(sheet, column) && !may_name_label(&sheet.names()[column]));
+        let doubt = if self.settled.is_none() && may_have_rivals {
+            self.check_rivals(column)?
+        } else {
+            None
+        };
+
+        // Without a text, a twin with an unrelated name may be the true input, so it only gets a warning.
+        let own_words = words(&sheet.names()[column]);
+        let has_text = !twins.is_empty() && main_text(sheet, column).is_some();
+        if holds_classes(sheet, column) && sheet.names().len() > twins.len() + 1 {
+            for twin in twins {
+                let is_spelling = words(&sheet.names()[twin])
+                    .iter()
+                    .any(|word| own_words.contains(word) || has_word(SPELLINGS, word));
+                if has_text || is_spelling {
+                    self.unused.insert(twin, "it repeats the label");
                 }
             }
         }
@@ -449,7 +446,6 @@ fn is_measurement(sheet: &Sheet, column: usize) -> bool {
         && quantity_refusal(
             "",
             &counts.into_iter().map(|(cell, count)| (cell.to_owned(), count)).collect(),
-            &Hints::default(),
         )
         .is_some()
 }

@@ -101,7 +101,7 @@ pub(crate) fn open(
         data => data?,
     };
 
-    if !hints.may_reorder()
+    if !hints.splits_stably()
         || found.form.is_some()
         || !matches!(data.table(), [only] if only.is_free_text())
     {
@@ -224,7 +224,7 @@ fn into_set(
         .with_texts(texts)
         .with_row_fingerprints(fingerprints)
         .with_test_rows(TestRows { file, lines: test_lines });
-    details.is_typed = hints.keeps_types();
+    details.is_typed = !hints.is_untyped;
     if let Some(form) = form {
         form.record(&mut details);
         details.has_decimal_comma = *form == TargetForm::Number
@@ -378,7 +378,7 @@ impl<'a> Job<'a> {
             && !sheet.is_categorical(*column)
             && let Some(classes) = learnt.classes()
         {
-            classes.check_not_quantity(sheet, *column, samples, self.hints)?;
+            classes.check_not_quantity(sheet, *column, samples)?;
             remarks.extend(others(quantity_remark(&classes.names)));
         }
         Ok(())

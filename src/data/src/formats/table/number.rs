@@ -22,8 +22,6 @@ const GROUP: usize = 5;
 /// What decides the mark of an ambiguous column. Each field overrides those before it.
 #[derive(Default)]
 pub(crate) struct Priors {
-    /// Whether three digits beside a currency are thousands.
-    pub(crate) groups_money: bool,
     /// Whether `1 days 12:00:00` is the number 1.5.
     pub(crate) reads_durations: bool,
     pub(crate) decimal: Option<DecimalMark>,
@@ -65,7 +63,7 @@ impl Numbers {
         }
 
         if priors.decimal.is_none() {
-            Notation::resolve(&mut notations, table.separator, priors.groups_money);
+            Notation::resolve(&mut notations, table.separator);
         }
         for &(column, size) in &priors.sizes {
             let cells = table.samples.iter().map(|row| table.records.cell(*row, column));
@@ -267,7 +265,7 @@ impl Notation {
     }
 
     /// Decides the ambiguous columns of a file.
-    fn resolve(columns: &mut [Self], separator: Option<u8>, groups_money: bool) {
+    fn resolve(columns: &mut [Self], separator: Option<u8>) {
         let proven = most_frequent(
             columns.iter().filter(|column| column.is_proven).map(|column| column.mark),
         );
@@ -276,7 +274,7 @@ impl Notation {
             let usual = if separator == Some(b';') { mark_in(example) } else { Mark::Point };
             // Only small amounts, such as the price of a litre, have three decimals.
             let may_be_decimal = column.is_small && proven.is_some();
-            column.mark = if groups_money && is_money(&column.unit) && !may_be_decimal {
+            column.mark = if is_money(&column.unit) && !may_be_decimal {
                 mark_in(example).other()
             } else {
                 proven.map_or(usual, |(mark, _)| mark)

@@ -126,7 +126,7 @@ impl<'a> RowIdentities<'a> {
     pub(super) fn repeat_columns(&self, inputs: &[Column], hints: &Hints) -> Vec<usize> {
         let table @ LabelledRows { sheet, .. } = self.tables[0];
         let columns = self.sources(inputs);
-        if !hints.groups_by_inputs() {
+        if !hints.splits_stably() {
             return Vec::new();
         }
 

@@ -103,13 +103,8 @@ impl RowFilter {
             return Err(sheet.error_at(Some(long[0]), None, reason));
         }
 
-        let behaviour = hints.behaviour();
         let selection = sheet.select(|row| {
-            let label = if behaviour.takes_none_as_class {
-                sheet.cell(row, column)
-            } else {
-                sheet.text(row, column)
-            };
+            let label = sheet.cell(row, column);
             if is_long(&row) {
                 return Some(Reason::TooLong);
             }
@@ -117,9 +112,7 @@ impl RowFilter {
                 if let Err(reason) = targets.read(sheet, row) {
                     return Some(reason);
                 }
-            } else if label.is_empty()
-                || self.marks.contains(&label)
-                || (behaviour.skips_spreadsheet_errors && is_spreadsheet_error(label))
+            } else if label.is_empty() || self.marks.contains(&label) || is_spreadsheet_error(label)
             {
                 return Some(Reason::Unlabelled);
             }
@@ -156,7 +149,7 @@ impl LabelledRows {
         let rows = filter.select(&sheet, column, hints)?;
         let remarks = sheet.remarks().into_iter().chain(LeftOut::from(&rows).remarks()).collect();
         let hashes = hashes(&sheet, &rows, filter.targets.as_ref(), |other| {
-            hints.may_reorder() && other != column
+            hints.splits_stably() && other != column
         });
         Ok(Self { sheet, column, rows, filter, unused, hashes, remarks })
     }

@@ -23,7 +23,6 @@ use super::{
 use crate::{
     cancelled::{Cancelled, TryWatch},
     column::Column,
-    compat::Behaviour,
     error::{DataError, unreadable},
     label::{
         columns::{Cells, OneHot},
@@ -49,7 +48,8 @@ pub(crate) struct Sheet {
     declared: Declarations,
     /// The records as the file has them, if `parsed` lacks the values that are declared to be missing.
     written: Option<Records>,
-    behaviour: Behaviour,
+    /// As in [`Expected`].
+    is_untyped: bool,
     /// Read on first use, so that a table past a limit is refused before its cells are parsed.
     numbers: OnceLock<Vec<Numbers>>,
     /// If set, the rows here are only a sample of this file.
@@ -97,7 +97,7 @@ impl Sheet {
                 ));
             }
         }
-        Self { sizes, behaviour: expected.behaviour, ..Self::named(file, parsed) }
+        Self { sizes, is_untyped: expected.is_untyped, ..Self::named(file, parsed) }
             .with_declared(&expected.declared)
     }
 
@@ -164,7 +164,7 @@ impl Sheet {
             sizes: Vec::new(),
             declared: Declarations::NONE,
             written: None,
-            behaviour: Behaviour::default(),
+            is_untyped: false,
             numbers: OnceLock::new(),
             long: None,
             one_hot: None,
@@ -175,8 +175,8 @@ impl Sheet {
     /// Replaces the columns of the classes by one last column of labels.
     pub(super) fn with_one_hot(self, one_hot: OneHot) -> Self {
         let sheet = Self::named(&self.file, self.parsed.with_one_hot(&one_hot));
-        let Self { sizes, declared, behaviour, long, .. } = self;
-        Self { sizes, declared, behaviour, long, one_hot: Some(one_hot), ..sheet }
+        let Self { sizes, declared, is_untyped, long, .. } = self;
+        Self { sizes, declared, is_untyped, long, one_hot: Some(one_hot), ..sheet }
     }
 
     pub(super) fn has_documents(&self) -> bool {
@@ -300,8 +300,7 @@ impl Sheet {
     fn priors(&self) -> Priors {
         let sizes = self.sizes.iter().filter_map(|(name, size)| Some((self.find(name)?, *size)));
         Priors {
-            groups_money: self.behaviour.reads_whole_targets,
-            reads_durations: self.behaviour.keeps_declared_types,
+            reads_durations: !self.is_untyped,
             decimal: self.declared.decimal,
             sizes: sizes.collect(),
         }
@@ -318,10 +317,6 @@ impl Sheet {
         mut cells: impl Iterator<Item = (usize, &'a str)> + Clone,
         hints: &Hints,
     ) -> Option<(usize, String)> {
-        if !hints.behaviour().reads_whole_targets {
-            return None;
-        }
-
         // An evaluation learns nothing, so it may count the cells that it cannot read as left out.
         let notation = &self.numbers()[column].notation;
         let (row, cell) = cells.clone().find(|(_, cell)| {

@@ -44,9 +44,6 @@ impl TargetColumns {
             }
             Some(Task::Multilabel) => TargetForm::joined(&cells.values(column), hints),
             Some(Task::Regression) => {
-                if !hints.behaviour().reads_whole_targets {
-                    check_suffixes(sheet, column)?;
-                }
                 check_numbers(sheet, column)?;
                 TargetForm::Number
             }
@@ -107,9 +104,8 @@ impl TargetColumns {
         &self,
         sheet: &Sheet,
         rows: impl Iterator<Item = usize>,
-        hints: &Hints,
     ) -> bool {
-        are_placeholders(rows.filter_map(|row| self.read(sheet, row).ok()), hints)
+        are_placeholders(rows.filter_map(|row| self.read(sheet, row).ok()))
     }
 
     /// The target of a row, or why the row is left out.
@@ -151,21 +147,6 @@ impl TargetColumns {
     pub(super) fn only(&self) -> Option<usize> {
         if let [only] = self.columns[..] { Some(only) } else { None }
     }
-}
-
-/// Fails if only some numbers are in thousands or millions. Version 0.7.0 knew no other mix of units.
-fn check_suffixes(sheet: &Sheet, column: usize) -> Result<(), DataError> {
-    let (shortened, plain): (Vec<_>, Vec<_>) = (0..sheet.rows())
-        .filter(|row| sheet.number(*row, column).is_some())
-        .partition(|row| sheet.cell(*row, column).ends_with(['k', 'K', 'M']));
-    let is_mixed = plain.iter().any(|row| sheet.number(*row, column) != Some(0.0));
-    if is_mixed && let Some(row) = shortened.first() {
-        let cell = shown(sheet.cell(*row, column));
-        let reason =
-            format!("only some numbers are written like `{cell:.40}`; write all in one unit");
-        return Err(sheet.error_at(Some(*row), Some(column), reason));
-    }
-    Ok(())
 }
 
 /// Fails if most cells that are filled in are not numbers.
@@ -287,7 +268,6 @@ pub(super) struct Classes {
 #[derive(Debug)]
 struct Naming {
     are_numbers: bool,
-    keeps_zeros: bool,
     /// The classes of a model, if the table is read for one.
     known: ByValue,
 }
@@ -333,8 +313,7 @@ impl Classes {
             return quantity_at(Some(row), &format!("{text} is a fraction"));
         }
 
-        let keeps_zeros = hints.behaviour().keeps_leading_zeros;
-        let naming = Naming { are_numbers, keeps_zeros, known: by_value(&hints.classes) };
+        let naming = Naming { are_numbers, known: by_value(&hints.classes) };
         let names = naming.sorted(&texts);
         let count = names.len();
         if count > MAX_CLASSES {
@@ -381,7 +360,6 @@ impl Classes {
         sheet: &Sheet,
         column: usize,
         samples: &[Sample<'_>],
-        hints: &Hints,
     ) -> Result<(), Refusal> {
         let mut counts = vec![0; self.names.len()];
         for sample in samples {
@@ -389,7 +367,7 @@ impl Classes {
         }
         let labels = self.names.iter().cloned().zip(counts);
         let labels = labels.filter(|(name, _)| !is_missing(name)).collect();
-        match quantity_refusal(&sheet.names()[column], &labels, hints) {
+        match quantity_refusal(&sheet.names()[column], &labels) {
             Some(reason) => Err(Refusal::Quantity {
                 error: sheet.error_at(None, Some(column), reason),
                 may_be_classes: true,
@@ -445,7 +423,7 @@ impl Naming {
     fn name(&self, text: &str, number: Option<f64>) -> String {
         let (Some(number), true) = (number, self.are_numbers) else { return text.to_owned() };
         let digits = Numeral::of(text).map_or("", |numeral| numeral.digits);
-        let is_code = self.keeps_zeros && digits.starts_with('0');
+        let is_code = digits.starts_with('0');
         let width = digits.bytes().take_while(|byte| is_code && byte.is_ascii_digit()).count();
         let size = number.abs().to_string();
         let zeros = "0".repeat(width.saturating_sub(size.len()));
@@ -458,7 +436,6 @@ impl Naming {
     /// and so did the models up to version 0.2.0.
     fn among(&self, classes: &ByValue, name: String) -> String {
         if self.are_numbers
-            && self.keeps_zeros
             && let Ok(value) = name.parse()
             && let Some(Some(class)) = classes.get(&value)
         {

@@ -13,7 +13,6 @@ use super::{
     archive::{Archive, Index, MAX_PATH, Node},
 };
 use crate::{
-    compat::Behaviour,
     error::DataError,
     formats::{
         input::open_file,
@@ -44,10 +43,9 @@ struct Names {
 pub(crate) fn open(path: &Path, hints: &Hints) -> Result<Archive, DataError> {
     let (file, length) = open_file(path)?;
     let mut archive = zip_archive::open(file).map_err(|error| damaged(path, error))?;
-    let is_lenient = hints.behaviour().reads_odd_zips;
-    let names = if is_lenient { Names::guess(&archive, &hints.classes) } else { None };
-    let (index, links) = index(&mut archive, length, names.as_ref(), is_lenient)
-        .map_err(|error| damaged(path, error))?;
+    let names = Names::guess(&archive, &hints.classes);
+    let (index, links) =
+        index(&mut archive, length, names.as_ref()).map_err(|error| damaged(path, error))?;
     let advice = "if they look wrong, unpack it and use the folder";
     let remarks = [
         names.map(|names| format!("in the zip, names are read as {} ({advice})", names.page.name)),
@@ -57,9 +55,9 @@ pub(crate) fn open(path: &Path, hints: &Hints) -> Result<Archive, DataError> {
     let path = path.to_owned();
     Ok(Archive {
         index,
-        unpack: Box::new(move |files, each| read(&path, &archive, is_lenient, files, each)),
+        unpack: Box::new(move |files, each| read(&path, &archive, files, each)),
         max_bytes: limits::max_unpacked(length),
-        remarks: remarks.into_iter().flatten().map(Remark::NewerLayout).collect(),
+        remarks: remarks.into_iter().flatten().map(Remark::Other).collect(),
     })
 }
 
@@ -117,12 +115,7 @@ fn damaged(path: &Path, source: io::Error) -> DataError {
 }
 
 /// The entries by name, and the number of links among them.
-fn index(
-    archive: &mut Zip,
-    length: u64,
-    names: Option<&Names>,
-    follows_links: bool,
-) -> io::Result<(Index, usize)> {
+fn index(archive: &mut Zip, length: u64, names: Option<&Names>) -> io::Result<(Index, usize)> {
     let mut index = Index::new();
     let mut total = 0_u64;
     let mut links = 0;
@@ -142,7 +135,7 @@ fn index(
                 return Err(limits::unpacks_too_far(length));
             }
             () if name.ends_with('/') => index.add_folder(name.as_bytes()).map(drop),
-            () if is_link && follows_links && links < MAX_LINKS => {
+            () if is_link && links < MAX_LINKS => {
                 links += 1;
                 let target = unpack(archive, position, MAX_PATH as u64).ok().flatten();
                 index.add_symlink(name.as_bytes(), &target.unwrap_or_default())
@@ -158,27 +151,25 @@ fn index(
 /// As [`read`], for an archive that is not open.
 pub(crate) fn read_entries(
     path: &Path,
-    behaviour: &Behaviour,
     files: &[usize],
     each: &mut OnFile<'_>,
 ) -> Result<(), DataError> {
     let (file, _) = open_file(path)?;
     let archive = zip_archive::open(file).map_err(|error| damaged(path, error))?;
-    read(path, &archive.into(), behaviour.reads_odd_zips, files, each)
+    read(path, &archive.into(), files, each)
 }
 
-/// Without `skips_damaged`, one damaged file fails the whole archive.
+/// A damaged file is passed on as a flaw, so that the others are still read.
 fn read(
     path: &Path,
     archive: &RefCell<Zip>,
-    skips_damaged: bool,
     files: &[usize],
     each: &mut OnFile<'_>,
 ) -> Result<(), DataError> {
     for (at, position) in files.iter().enumerate() {
         let bytes = match unpack(&mut archive.borrow_mut(), *position, MAX_FILE) {
             Ok(bytes) => bytes.ok_or(ImageFlaw::Heavy),
-            Err(error) if skips_damaged && is_damage(&error) => {
+            Err(error) if is_damage(&error) => {
                 Err(ImageFlaw::Damaged("it cannot be unpacked".to_owned()))
             }
             Err(ZipError::Io(error)) => return Err(damaged(path, error)),

@@ -75,7 +75,7 @@ impl Splitter<'_> {
         }
 
         let held_out_share = if self.is_test.is_none() { share } else { 0.0 };
-        let record = (!plan.is_unrecorded && self.hints.behaviour().has_stable_split).then(|| {
+        let record = (!plan.is_unrecorded).then(|| {
             let record = SplitRecord { rule: plan.rule, inherited, ..SplitRecord::default() };
             let record = record.with_leak(warning.is_some());
             if held_out_share == share { record.with_share(share) } else { record }

@@ -38,6 +38,10 @@ pub struct SplitPlan {
 }
 
 impl SplitPlan {
+    /// The plan of a stored model whose spec has no record of its split.
+    pub const UNRECORDED: Self =
+        Self { rule: SplitRule::Ranked, is_unrecorded: true, seen: None, overlap: Overlap::Report };
+
     /// For a run that starts from a model with these samples, if any.
     pub fn new(rule: SplitRule, seen: Option<SeenSamples>) -> Self {
         let overlap = if rule == SplitRule::Stable { Overlap::Avoid } else { Overlap::Report };

@@ -8,7 +8,6 @@ use std::{
 };
 
 use crate::{
-    compat::Behaviour,
     error::DataError,
     file_type,
     formats::{
@@ -45,7 +44,6 @@ pub(in crate::formats::folder) struct Files {
     addresses: Vec<Address>,
     /// Each changes with its file. They are taken before any file is read.
     states: Vec<Key>,
-    pub(super) behaviour: &'static Behaviour,
     threads: usize,
 }
 
@@ -87,7 +85,6 @@ impl Files {
     pub(in crate::formats::folder) fn new(
         root: &Path,
         addresses: Vec<Address>,
-        behaviour: &'static Behaviour,
         threads: usize,
     ) -> Self {
         let may_oversubscribe =
@@ -97,12 +94,11 @@ impl Files {
         let unique = UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos().to_le_bytes();
         let state = |path: &Path| file_state(path).unwrap_or_else(|| unique.to_vec());
         let shards = addresses.first().and_then(Address::position).and_then(|_| Shards::find(root));
-        let shards = shards.map(|shards| shards.following(*behaviour));
         let of_archive = shards.as_ref().map_or_else(
             || state(root),
             |shards| {
-                // The same files may give the photos of another column.
-                let column = behaviour.prefers_image_column.then_some(1);
+                // Without this byte, the cache may have the photos of another column of these files.
+                let column = [1];
                 key_of(&[&Vec::from_iter(shards.paths().flat_map(state).chain(column))])
                     .to_le_bytes()
                     .to_vec()
@@ -112,7 +108,7 @@ impl Files {
             Address::Path(path) => key_of(&[path.as_os_str().as_encoded_bytes(), &state(path)]),
             Address::Entry(position) => key_of(&[&position.to_le_bytes(), &of_archive]),
         });
-        Self { root: root.to_owned(), shards, addresses, states, behaviour, threads }
+        Self { root: root.to_owned(), shards, addresses, states, threads }
     }
 
     pub(in crate::formats::folder) fn root(&self) -> &Path {
@@ -199,7 +195,7 @@ impl Files {
         } else if let Some(shards) = &self.shards {
             shards.read(&positions, each)
         } else if file_type::is_zip(&self.root) {
-            zip_file::read_entries(&self.root, self.behaviour, &positions, each)
+            zip_file::read_entries(&self.root, &positions, each)
         } else {
             tar_file::read(&self.root, &positions, each)
         }

@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 use super::files::{FileBytes, Files, Work};
 use crate::{
     backbone_id::BackboneId,
-    file_type::is_heic,
     frame::Frame,
     picture::{
         ImageFlaw, Original, Picture, Target,
@@ -138,7 +137,7 @@ impl Previewer<'_> {
     fn find(&self, row: usize, target: Target) -> Option<Stored> {
         let stored =
             Stored::find(&self.workspace.previews, &self.files.state(row), target, self.tones)?;
-        (self.files.behaviour.reads_heic || !stored.picture.original.is_heic).then_some(stored)
+        (cfg!(feature = "heic") || !stored.picture.original.is_heic).then_some(stored)
     }
 
     fn target(&self) -> Target {
@@ -211,9 +210,6 @@ impl Work for Previewer<'_> {
 
     fn with_file(&self, row: usize, bytes: &FileBytes) -> Self::Output {
         let bytes = match bytes {
-            Ok(bytes) if !self.files.behaviour.reads_heic && is_heic(bytes) => {
-                return Ok(Err(ImageFlaw::HEIC));
-            }
             Ok(bytes) => bytes,
             Err(flaw) => return Ok(Err(flaw.clone())),
         };

@@ -14,10 +14,7 @@ use crate::{
         doubts::{are_placeholders, placeholder_warning},
         splits::Split,
     },
-    source::{
-        hints::Hints,
-        remark::{Remark, others},
-    },
+    source::remark::{Remark, others},
     summary::{counted, listed},
     text::{NameIndex, composed, shown, shown_bytes},
 };
@@ -45,7 +42,7 @@ pub(super) struct Labels {
 
 impl Labels {
     /// Takes the targets of a split for unknown if they are all the same, and warns of that.
-    fn withhold_placeholders(&mut self, hints: &Hints) -> Option<Remark> {
+    fn withhold_placeholders(&mut self) -> Option<Remark> {
         let has_train =
             self.of_images.iter().flatten().any(|label| label.split == Some(Split::Train));
         if self.target.is_none() || !has_train {
@@ -55,7 +52,7 @@ impl Labels {
         let mut warning = None;
         for split in [Split::Validation, Split::Test].map(Some) {
             let own = self.of_images.iter().flatten().filter(|label| label.split == split);
-            if are_placeholders(own.map(|label| &label.class), hints) {
+            if are_placeholders(own.map(|label| &label.class)) {
                 for label in &mut self.of_images {
                     label.take_if(|label| label.split == split);
                 }
@@ -72,9 +69,8 @@ pub(super) fn assemble(
     paths: &[Path],
     mut labels: Labels,
     test_only: bool,
-    hints: &Hints,
 ) -> Result<Inventory, DataError> {
-    let warning = labels.withhold_placeholders(hints);
+    let warning = labels.withhold_placeholders();
     let noun = tree.noun();
     let present: BTreeSet<Split> =
         labels.of_images.iter().flatten().filter_map(|label| label.split).collect();
@@ -128,7 +124,7 @@ pub(super) fn assemble(
         (!folders.is_empty())
             .then(|| format!("{noun}s without a label are in {}", listed(folders.into_iter()))),
     ];
-    let origin = Remark::NewerLayout(format!("the labels are taken from {}", labels.origin));
+    let origin = Remark::Other(format!("the labels are taken from {}", labels.origin));
     let remarks = others(remarks.into_iter().flatten());
     let remarks = [origin].into_iter().chain(remarks).chain(warning).collect();
     Ok(Inventory {
@@ -138,7 +134,6 @@ pub(super) fn assemble(
         prefixes,
         has_class_folders: [false; 2],
         left,
-        has_variants: false,
         is_listed: false,
         has_test_split: test.is_some(),
         columns: Vec::new(),
@@ -161,7 +156,7 @@ pub(super) fn add_tests(
     let Some(first) = tests.first() else { return };
     set.left.forget_folders_of(&first.name);
     set.prefixes[1] = take_folder(&mut tests);
-    set.remarks.push(Remark::NewerLayout(format!(
+    set.remarks.push(Remark::Other(format!(
         "the test split is {}, with the labels of a list",
         set.prefixes[1]
     )));

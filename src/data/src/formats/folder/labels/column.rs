@@ -123,7 +123,7 @@ impl Rows<'_> {
             None => self.could_be_classes(*at, others.len() == 1),
         });
         let is_named = |at: &usize| may_name_label(&self.header[*at]);
-        if self.hints.behaviour().weighs_label_columns && candidates.iter().any(is_named) {
+        if candidates.iter().any(is_named) {
             candidates.retain(is_named);
         }
 
@@ -191,7 +191,7 @@ impl Rows<'_> {
         // Numbers without a header are the classes of a research set.
         let header = &self.header[column];
         if !header.is_empty()
-            && let Some(reason) = quantity_refusal(header, &counts, self.hints)
+            && let Some(reason) = quantity_refusal(header, &counts)
         {
             return Err(error(format!("has no classes in {name}: {reason}")));
         }
@@ -337,7 +337,7 @@ impl Rows<'_> {
         let has_fraction = numbers.iter().any(|number| number.fract() != 0.0);
         let is_varied = counts.len() > MANY_LABELS && counts.len() * 2 > numbers.len();
         let is_named = self.hints.label.is_some() || list_rank(header).is_some();
-        (has_fraction || quantity_refusal(header, &counts, self.hints).is_some())
+        (has_fraction || quantity_refusal(header, &counts).is_some())
             .then_some(Quantity { may_be_classes: is_named && !has_fraction && !is_varied })
     }
 

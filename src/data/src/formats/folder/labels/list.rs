@@ -141,7 +141,7 @@ impl<'a> List<'a> {
             quantity,
             missing,
             names_folders,
-            may_have_votes: hints.behaviour().counts_votes && !has_boxes(&header),
+            may_have_votes: !has_boxes(&header),
             folder_labels,
             subjects,
             remarks: table.remarks(),

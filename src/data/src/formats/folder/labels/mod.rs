@@ -121,20 +121,16 @@ fn labelled(
     let named = named_source(tree, hints);
     let are_classes = named.map_or(folders.may_be_classes(), LabelSource::are_folders);
     let is_settled = are_classes && !seen.has_list;
-    let lacks_tests =
-        hints.behaviour().labels_tests_by_list && by_folders.as_ref().is_ok_and(has_unused_split);
-    if !hints.behaviour().finds_labels_beyond_folders || (is_settled && !lacks_tests) {
+    let lacks_tests = by_folders.as_ref().is_ok_and(has_unused_split);
+    if is_settled && !lacks_tests {
         return by_folders;
     }
 
-    let mut survey = match walk::survey(tree, hints) {
+    let survey = match walk::survey(tree) {
         Ok(survey) => survey,
         Err(error) if folders == Folders::Splits => return Err(error),
         Err(_) => return by_folders,
     };
-    if !hints.behaviour().reads_parquet {
-        survey.lists.retain(|list| !list.name.ends_with(b".parquet"));
-    }
     memory::require(survey.images.len() as u64 * LABELLED_BYTES)
         .map_err(unreadable(tree.path()))?;
     let (paths, list_paths) = paths(tree, &survey);
@@ -165,7 +161,7 @@ fn labelled(
         (Choice::Other(labels), _) => {
             let labels = without_inner_lists(labels, tree, &lists, survey.lists.len());
             *used_lists = labels.lists;
-            assemble(tree, survey, &paths, labels, test_only, hints)
+            assemble(tree, survey, &paths, labels, test_only)
         }
         (Choice::Folders(remark), set) => set.map(|mut set| {
             set.remarks.extend(others(remark));
@@ -263,7 +259,7 @@ impl Sources<'_> {
         let Self { folders, seen, .. } = *self;
         let are_known =
             |names: &[String]| names.iter().all(|name| position(&hints.classes, name).is_some());
-        let is_settled = !hints.behaviour().refuses_rival_labels || are_known(&seen.classes);
+        let is_settled = are_known(&seen.classes);
         let not =
             |what: &str| Choice::Folders(Some(format!("the folders are the classes, not {what}")));
         let why_no_list = match self.lists.labels() {
@@ -293,9 +289,7 @@ impl Sources<'_> {
             Ok(_) => return Ok(Choice::Folders(None)),
             Err(why) => return Ok(Choice::Nothing(format!("{why_no_list}, and {why}"))),
         };
-        let are_rivals = folders == Folders::Containers
-            && !self.folders_fail
-            && hints.behaviour().refuses_rival_labels;
+        let are_rivals = folders == Folders::Containers && !self.folders_fail;
         let first = labels.of_images.iter().flatten().next();
         if !are_rivals || first.is_some_and(|label| are_known(std::slice::from_ref(&label.class))) {
             return Ok(Choice::Other(labels));

@@ -11,7 +11,7 @@ use std::{cell::Cell, collections::BTreeSet};
 use super::file_names::contents;
 use crate::{
     column::dates::MONTHS,
-    contents::names::{is_heic, is_ignored},
+    contents::names::is_ignored,
     error::DataError,
     formats::{
         cifar10,
@@ -163,8 +163,7 @@ impl Finder<'_> {
             self.test_split(entries, &classes)
         });
         let are_dates = folders(&inner).all(is_date);
-        let is_certain =
-            !self.hints.behaviour().finds_splits_by_content || (test.is_some() && !are_dates);
+        let is_certain = test.is_some() && !are_dates;
         let rivals = folders(entries).filter(|folder| {
             folder.name != train.name
                 && !is_extra(folder)
@@ -206,23 +205,14 @@ impl Finder<'_> {
 
     /// The entry that is named like a test split and has images of these classes.
     fn test_split<'e>(&self, entries: &'e [Entry], classes: &[Entry]) -> Option<&'e Entry> {
-        let names = if self.hints.behaviour().finds_splits_by_content {
-            &TEST_NAMES[..]
-        } else {
-            &TEST_NAMES[..1]
-        };
-        named(entries, names).into_iter().find(|folder| {
+        named(entries, &TEST_NAMES).into_iter().find(|folder| {
             share_folders(&self.list(folder), classes) && self.has_images(folder, MAX_NESTED)
         })
     }
 
     /// The layout in which the entries are the classes, or folders that contain them.
     fn flat(&self, entries: &[Entry]) -> Result<Layout, DataError> {
-        let mut test = self.test_split(entries, entries);
-        if !self.hints.behaviour().finds_splits_by_content {
-            test = None;
-        }
-
+        let test = self.test_split(entries, entries);
         let mut set = self.of_splits(entries, [None, test])?;
         let classes = std::mem::take(&mut set.others);
         let with_images: Vec<_> = folders(&classes)
@@ -286,8 +276,7 @@ impl Finder<'_> {
 
     /// The folders that hold the photos of another one again, under the same names.
     fn variant_folders(&self, entries: &[Entry]) -> Vec<Entry> {
-        if !self.hints.behaviour().skips_variants || self.hints.labels == Some(LabelSource::Folders)
-        {
+        if self.hints.labels == Some(LabelSource::Folders) {
             return Vec::new();
         }
 
@@ -295,14 +284,13 @@ impl Finder<'_> {
             return Vec::new();
         };
         let own = self.list(original);
-        let with_heic = self.hints.behaviour().reads_heic;
         let photos: BTreeSet<_> =
-            variants::images(&own, with_heic).map(|file| variants::photo_of(file).name).collect();
+            variants::images(&own).map(|file| variants::photo_of(file).name).collect();
 
         let mut repeating = Vec::new();
         for folder in variants {
             let inner = self.list(folder);
-            let known = variants::images(&inner, with_heic)
+            let known = variants::images(&inner)
                 .filter(|file| photos.contains(&variants::photo_of(file).name));
             if share_folders(&inner, &own) || known.count() * 2 > inner.len() {
                 repeating.push(folder.clone());
@@ -324,7 +312,7 @@ impl Finder<'_> {
         });
         let is_alone = outer.len() == 1 && !variants.is_empty();
         let members = if is_alone || self.hold_the_classes(&outer)? {
-            remarks.push(Remark::NewerLayout(
+            remarks.push(Remark::Other(
                 "the classes are the folders within the outer ones".to_owned(),
             ));
             let mut members = Vec::new();
@@ -344,8 +332,7 @@ impl Finder<'_> {
 
     /// Whether the classes are the folders within these.
     fn hold_the_classes(&self, outer: &[Entry]) -> Result<bool, DataError> {
-        if !self.hints.behaviour().finds_inner_classes
-            || outer.iter().all(|folder| self.is_known(folder))
+        if outer.iter().all(|folder| self.is_known(folder))
             || (outer.iter().all(is_date) && self.hints.labels.is_none())
         {
             return Ok(false);
@@ -360,7 +347,6 @@ impl Finder<'_> {
             if entries
                 .iter()
                 .filter(|entry| entry.kind == Kind::File && self.tree.medium().takes(&entry.name))
-                .filter(|entry| self.hints.behaviour().reads_heic || !is_heic(&entry.name))
                 .count()
                 > folders(&entries).count()
             {
@@ -412,9 +398,7 @@ fn plain(entries: Vec<Entry>) -> impl Iterator<Item = Member> {
 
 fn variants_remark(variants: &[Entry]) -> Remark {
     let names = listed(variants.iter().map(prefix));
-    Remark::NewerLayout(format!(
-        "{VARIANTS} are left out: {names} (--labels folders makes them classes)"
-    ))
+    Remark::Other(format!("{VARIANTS} are left out: {names} (--labels folders makes them classes)"))
 }
 
 fn folders(entries: &[Entry]) -> impl Iterator<Item = &Entry> {

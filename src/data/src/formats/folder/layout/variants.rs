@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::name;
 use crate::{
-    contents::names::{is_heic, is_image, without_ending},
+    contents::names::{is_image, without_ending},
     formats::tree::{Entry, Kind},
     text::{has_word, words},
 };
@@ -54,16 +54,13 @@ pub(super) fn photo_of(file: &Entry) -> Photo {
     Photo { name: parts.join("_"), is_marked: marker.is_some() }
 }
 
-pub(super) fn images(entries: &[Entry], with_heic: bool) -> impl Iterator<Item = &Entry> {
-    entries
-        .iter()
-        .filter(|entry| entry.kind == Kind::File && is_image(&entry.name))
-        .filter(move |entry| with_heic || !is_heic(&entry.name))
+pub(super) fn images(entries: &[Entry]) -> impl Iterator<Item = &Entry> {
+    entries.iter().filter(|entry| entry.kind == Kind::File && is_image(&entry.name))
 }
 
 /// The names of those entries of a folder that are variants of its other entries.
-pub(in crate::formats::folder) fn among(entries: &[Entry], with_heic: bool) -> BTreeSet<Vec<u8>> {
-    let files: Vec<_> = images(entries, with_heic).map(|file| (file, photo_of(file))).collect();
+pub(in crate::formats::folder) fn among(entries: &[Entry]) -> BTreeSet<Vec<u8>> {
+    let files: Vec<_> = images(entries).map(|file| (file, photo_of(file))).collect();
     let unmarked = files.iter().filter(|(_, photo)| !photo.is_marked);
     let photos: BTreeSet<&String> = unmarked.map(|(_, photo)| &photo.name).collect();
     let of_photos =

@@ -3,9 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::put;
-use crate::{
-    Data, GroupBy, Hints, Overlap, Reading, Rules, Source, SplitPlan, digits::Stream, png_file,
-};
+use crate::{Data, GroupBy, Hints, Overlap, Reading, Source, SplitPlan, digits::Stream, png_file};
 
 /// Five unlike photos of each of `subjects`, whose number is their first pixel. In `pattern`, `@` is the class, `#` the
 /// subject, `&` a word for it, and `~` a number for the photo.
@@ -68,10 +66,14 @@ fn named_subjects_are_kept_together() {
         let data = read(&dir, 0.3, &Hints::default());
         assert!(splits_are_apart(&data) && folds_are_apart(&data), "{pattern}");
         assert!(data.found().unwrap().contains("form 20 groups"), "{:?}", data.found());
-        let earlier = read(&dir, 0.3, &Hints { rules: Rules::V03, ..Hints::default() });
-        assert!(data.has_newer_layout() && !splits_are_apart(&earlier), "{pattern}");
-        let ungrouped = Hints { split: SplitPlan::LEGACY, ..grouped_by("none") };
-        assert_eq!(read(&dir, 0.3, &ungrouped).id(), earlier.id());
+        assert!(
+            !splits_are_apart(&read(
+                &dir,
+                0.3,
+                &Hints { split: SplitPlan::UNRECORDED, ..grouped_by("none") }
+            )),
+            "{pattern}"
+        );
     }
 }
 

@@ -1,7 +1,7 @@
 //! Class folders as people and programs make them.
 
 use super::{png, put, tar};
-use crate::{Rules, digits::Stream, formats::folder::*};
+use crate::{digits::Stream, formats::folder::*};
 
 fn read(path: &Path, test_only: bool, hints: &Hints) -> Data {
     open(path, &Reading { test_only, ..Reading::default() }, hints, &mut |_, _| Ok(())).unwrap()
@@ -70,16 +70,12 @@ fn the_frames_of_a_burst_stay_on_one_side() {
             );
         }
     }
-    for (rules, count, is_legacy) in
-        [(Rules::Current, 15, false), (Rules::V03, 10, false), (Rules::V01, 10, true)]
-    {
-        let data = read(dir.path(), false, &Hints { rules, ..Hints::default() });
-        let train = data.train(1);
-        let (test, _) = data.test(1);
-        let is_shared = |at| (0..train.count()).any(|other| train.row(other)[0] == test.row(at)[0]);
-        assert_eq!((test.count(), (0..count).any(is_shared)), (count, is_legacy));
-        assert_eq!(data.found().unwrap().contains("accuracy may be too high"), is_legacy);
-    }
+    let data = read(dir.path(), false, &Hints::default());
+    let train = data.train(1);
+    let (test, _) = data.test(1);
+    let is_shared = |at| (0..train.count()).any(|other| train.row(other)[0] == test.row(at)[0]);
+    assert_eq!((test.count(), (0..15).any(is_shared)), (15, false));
+    assert!(!data.found().unwrap().contains("accuracy may be too high"));
 }
 
 #[test]

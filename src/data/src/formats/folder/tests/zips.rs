@@ -3,7 +3,7 @@
 use std::{fs, io::Write as _};
 
 use super::{png, put};
-use crate::{Rules, formats::folder::*};
+use crate::formats::folder::*;
 
 /// A zip whose names have no flag. With method 9, each file is one stored block of Deflate64.
 fn zip(files: &[(Vec<u8>, Vec<u8>)], method: u8) -> Vec<u8> {
@@ -26,10 +26,10 @@ fn zip(files: &[(Vec<u8>, Vec<u8>)], method: u8) -> Vec<u8> {
     [&body[..], &directory, b"PK\x05\x06", end.as_flattened(), &[0; 2]].concat()
 }
 
-fn read(bytes: &[u8], rules: Rules) -> Result<Data, DataError> {
+fn read(bytes: &[u8]) -> Result<Data, DataError> {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(file.path(), bytes).unwrap();
-    open(file.path(), &Reading::default(), &Hints { rules, ..Hints::default() }, &mut |_, _| Ok(()))
+    open(file.path(), &Reading::default(), &Hints::default(), &mut |_, _| Ok(()))
 }
 
 fn files(classes: &[&str], encoding: &'static encoding_rs::Encoding) -> Vec<(Vec<u8>, Vec<u8>)> {
@@ -50,28 +50,27 @@ fn a_zip_of_windows_is_the_set_of_its_folder() {
         let id = super::open(dir.path()).unwrap().id().to_owned();
         for method in [0, 9] {
             let packed = zip(&files(classes, encoding), method);
-            let data = read(&packed, Rules::Current).unwrap();
-            assert!(data.id() == id && data.has_newer_layout(), "{:?}", data.found());
-            assert_ne!(read(&packed, Rules::V02).unwrap().id(), id);
+            let data = read(&packed).unwrap();
+            assert_eq!(data.id(), id, "{:?}", data.found());
         }
-        let unmarked = read(&zip(&files(classes, encoding_rs::UTF_8), 0), Rules::Current).unwrap();
-        assert!(unmarked.id() == id && !unmarked.has_newer_layout());
+        let unmarked = read(&zip(&files(classes, encoding_rs::UTF_8), 0)).unwrap();
+        assert_eq!(unmarked.id(), id);
     }
 }
 
 #[test]
 fn a_damaged_member_is_left_out() {
     let files = files(&["cat", "dog"], encoding_rs::UTF_8);
-    let id = read(&zip(&files[1..], 0), Rules::Current).unwrap().id().to_owned();
+    let id = read(&zip(&files[1..], 0)).unwrap().id().to_owned();
     // In the content, in the block's length, and in the header.
     for (method, at) in [(0, 60), (9, 40), (0, 27)] {
         let mut packed = zip(&files, method);
         packed[at] ^= 4;
-        let data = read(&packed, Rules::Current).unwrap();
+        let data = read(&packed).unwrap();
         assert!(data.found().unwrap().contains("1 image left out: cat/0.png is cut or damaged"));
         assert_eq!(data.id(), id);
     }
-    let message = read(&zip(&files, 12), Rules::Current).unwrap_err().to_string();
+    let message = read(&zip(&files, 12)).unwrap_err().to_string();
     assert!(message.contains("not supported"), "{message}");
 }
 
@@ -86,7 +85,7 @@ fn links_to_files_are_followed_as_in_a_tar() {
     }
     writer.add_symlink("cat/link.png", "0.png", options).unwrap();
     files.push((b"cat/link.png".to_vec(), files[0].1.clone()));
-    let [linked, copied] = [writer.finish().unwrap().into_inner(), zip(&files, 0)]
-        .map(|bytes| read(&bytes, Rules::Current).unwrap());
-    assert!(linked.id() == copied.id() && linked.has_newer_layout());
+    let [linked, copied] =
+        [writer.finish().unwrap().into_inner(), zip(&files, 0)].map(|bytes| read(&bytes).unwrap());
+    assert_eq!(linked.id(), copied.id());
 }

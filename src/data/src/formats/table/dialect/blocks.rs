@@ -128,9 +128,7 @@ impl<'a> Blocks<'a> {
         let length = if is_last { unread.len() } else { self.block_bytes };
         let mut line = self.line;
         let (records, taken) = Records::of_start(unread, length, self.syntax, &mut line);
-        let is_cut = !*has_ended
-            && (taken == unread.len()
-                || (records.quotes().is_open && self.expected.behaviour.trusts_valid_csv));
+        let is_cut = !*has_ended && (taken == unread.len() || records.quotes().is_open);
         if is_cut && row_bytes < MAX_ROW_BYTES {
             return self.next_within(2 * row_bytes);
         }

@@ -80,7 +80,6 @@ struct Table<'a> {
     filled: usize,
     /// A model's categories, which may not repeat in a short table.
     known: BTreeSet<&'a str>,
-    keeps_rows_that_fit: bool,
 }
 
 impl Layout {
@@ -167,7 +166,6 @@ impl<'a> Table<'a> {
                 .collect(),
             filled,
             known: expected.texts.iter().map(String::as_str).collect(),
-            keeps_rows_that_fit: expected.behaviour.keeps_rows_that_fit,
         }
     }
 
@@ -222,11 +220,9 @@ impl<'a> Table<'a> {
             has_no_units: !self.has_units(row),
             is_no_remark: !is_remark,
             different_names: names.iter().filter(|name| !name.is_empty()).count(),
-            has_no_numbers: self.keeps_rows_that_fit && self.votes(row).numbers == 0,
-            names_a_label: self.keeps_rows_that_fit
-                && names.iter().any(|name| label_rank(name) == Some(0)),
-            is_first_without_numbers: self.keeps_rows_that_fit
-                && row == 0
+            has_no_numbers: self.votes(row).numbers == 0,
+            names_a_label: names.iter().any(|name| label_rank(name) == Some(0)),
+            is_first_without_numbers: row == 0
                 && !self.kinds.iter().any(|kind| matches!(kind, Kind::Numbers(_))),
         }
     }
@@ -235,9 +231,7 @@ impl<'a> Table<'a> {
     fn telling_cells(&self, row: usize) -> impl Iterator<Item = &str> {
         let cells = self.records.cells(row).enumerate();
         cells
-            .filter(|(column, _)| {
-                !self.keeps_rows_that_fit || !matches!(self.kinds.get(*column), Some(Kind::Other))
-            })
+            .filter(|(column, _)| !matches!(self.kinds.get(*column), Some(Kind::Other)))
             .map(|(_, cell)| cell)
     }
 
@@ -278,7 +272,7 @@ impl<'a> Table<'a> {
             Some(Kind::Numbers(_)) | None => false,
         };
 
-        if self.keeps_rows_that_fit && fits && self.records.width(row) == self.kinds.len() {
+        if fits && self.records.width(row) == self.kinds.len() {
             return false;
         }
         // `#17` and `#ff0000` are values in a column of similar ones, and `#DIV/0!` is a value anywhere.
@@ -302,7 +296,7 @@ impl<'a> Table<'a> {
             && self.records.filled(row) == 1
             && numbers == 0
             && (self.records.width(row) == 1 || self.records.cell(row, 0).contains([' ', ':']));
-        if !self.keeps_rows_that_fit || self.records.width(row) != self.kinds.len() {
+        if self.records.width(row) != self.kinds.len() {
             return categories == 0 && (is_note || self.records.cells(row).any(is_total));
         }
         let begins_as_total =

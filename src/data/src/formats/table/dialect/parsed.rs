@@ -8,7 +8,6 @@ use super::{
 };
 use crate::{
     column::Column,
-    compat::Behaviour,
     error::DataError,
     label::{
         columns::OneHot,
@@ -63,7 +62,8 @@ pub(crate) struct Expected {
     /// Whether columns of free text are looked for.
     pub(crate) finds_text: bool,
     pub(crate) task: Task,
-    pub(crate) behaviour: Behaviour,
+    /// Whether a model's table was read without the lists, nulls, categories and time zones that files declare.
+    pub(crate) is_untyped: bool,
     pub(crate) declared: Declarations,
     /// The name of the number that a model has learnt, and its size in training.
     pub(crate) target_size: Option<(String, f64)>,
@@ -97,10 +97,7 @@ impl Expected {
             is_list: false,
             finds_text: matches!(hints.text, TextColumns::Detected | TextColumns::Required),
             task,
-            behaviour: Behaviour {
-                keeps_declared_types: hints.keeps_types(),
-                ..*hints.behaviour()
-            },
+            is_untyped: hints.is_untyped,
             target_size: hints.target_size(),
             declared: hints.declared.clone(),
         }
@@ -113,26 +110,18 @@ impl Expected {
             is_question: true,
             // The task decides how lists are spelt.
             task: hints.named_task().unwrap_or_default(),
-            behaviour: Behaviour { keeps_declared_types: hints.keeps_types(), ..plain.behaviour },
+            is_untyped: hints.is_untyped,
             declared: hints.declared.clone(),
             ..plain
         }
     }
 
-    /// For a list of files and their labels. All versions have parsed its text alike.
+    /// For a list of files and their labels.
     pub(crate) fn for_list(hints: &Hints) -> Self {
-        let own = hints.behaviour();
         Self {
             is_list: true,
             task: hints.named_task().unwrap_or_default(),
             targets: targets(hints),
-            behaviour: Behaviour {
-                keeps_declared_types: own.keeps_declared_types,
-                joins_partitions: own.joins_partitions,
-                prefers_image_column: own.prefers_image_column,
-                reads_whole_targets: own.reads_whole_targets,
-                ..Behaviour::default()
-            },
             target_size: hints.target_size(),
             declared: hints.declared.clone(),
             ..Self::default()
@@ -154,7 +143,7 @@ impl Expected {
 
     /// Whether every list is spelt as a JSON array. Otherwise a single item stands alone, and may be a class.
     pub(crate) fn keeps_lists(&self) -> bool {
-        self.behaviour.keeps_declared_types && self.task == Task::Multilabel
+        !self.is_untyped && self.task == Task::Multilabel
     }
 
     /// The cell for a null in each column. Among labels, an empty one would mean that none applies.

@@ -35,16 +35,13 @@ pub(super) fn detect<'a>(text: &'a str, expected: &Expected) -> (Syntax, &'a str
     };
 
     let sample = &text[..text.floor_char_boundary(SAMPLE_BYTES)];
-    let is_standard = expected.behaviour.trusts_valid_csv;
-    let read =
-        if is_standard && sample.len() < text.len() { Records::from_prefix } else { Records::of };
-    let mut best = Syntax { separator: NO_SEPARATOR, quote: b'"', width: 1, is_standard };
+    let read = if sample.len() < text.len() { Records::from_prefix } else { Records::of };
+    let mut best = Syntax { separator: NO_SEPARATOR, quote: b'"', width: 1, is_standard: true };
     let mut best_rank = (false, 0.0);
     let quotes: &[u8] = if sample.contains('"') { b"\"" } else { b"\"'" };
     for (separator, weight) in separators {
         for &quote in quotes {
-            let mut syntax =
-                Syntax { separator, quote, width: 0, is_standard: is_standard && quote == b'"' };
+            let mut syntax = Syntax { separator, quote, width: 0, is_standard: quote == b'"' };
             let mut records = read(sample, syntax, SAMPLE_ROWS);
             let found = records.quotes();
             if syntax.is_standard && found.faults > found.multiline_cells / 2 {
@@ -55,8 +52,7 @@ pub(super) fn detect<'a>(text: &'a str, expected: &Expected) -> (Syntax, &'a str
             let is_usual = USUAL_SEPARATORS.contains(&separator.into());
             // Sentences below a single name are one column.
             if score == 0.0
-                || (is_standard
-                    && !is_usual
+                || (!is_usual
                     && records.width(0) == 1
                     && !is_even(&records, records.count() / 2, width))
             {

@@ -124,11 +124,11 @@ impl<'a> Contents<'a> {
             Err(DataError::Archive { source, .. }) => return Err(damaged(path, &source)),
             tree => tree?,
         };
-        let (files, left) = all_files(&tree, *hints.behaviour())?;
+        let (files, left) = all_files(&tree)?;
         if !path.is_dir() && files.iter().any(|file| names::workbook(&file.path()).is_some()) {
             return Ok(single);
         }
-        Ok(Self { path, tables: candidates(path, &files, hints), tree: Some(tree), files, left })
+        Ok(Self { path, tables: candidates(path, &files), tree: Some(tree), files, left })
     }
 
     /// Keeps only these tables to choose from.
@@ -232,20 +232,16 @@ fn table_of_part(stem: &str) -> &str {
 }
 
 /// The files that may be tables, sorted by path. Shards are one table.
-fn candidates(root: &Path, files: &[ListedFile], hints: &Hints) -> Vec<Candidate> {
+fn candidates(root: &Path, files: &[ListedFile]) -> Vec<Candidate> {
     let mut tables = Vec::<Candidate>::new();
     let mut sharded = BTreeMap::new();
     let mut files =
         Vec::from_iter(files.iter().filter_map(|file| Some((file, TableName::of(&file.path())?))));
-    if !hints.behaviour().reads_parquet {
-        files.retain(|(_, name)| name.confidence != Confidence::Parquet);
-    }
     files.sort_by_key(|(file, _)| &file.name);
     for (file, mut name) in files {
         let path = file.path().into_owned();
         let mut file = TableFile::within(root, &file.name, &file.location);
-        let may_be_part =
-            hints.behaviour().joins_partitions && name.confidence == Confidence::Parquet;
+        let may_be_part = name.confidence == Confidence::Parquet;
         // Folders that each hold their own splits are folds, and share their rows.
         if may_be_part && !name.stem.split(|letter: char| !letter.is_alphabetic()).any(is_split) {
             file.partition_depth = partitions(path.as_ref()).count();
@@ -257,8 +253,7 @@ fn candidates(root: &Path, files: &[ListedFile], hints: &Hints) -> Vec<Candidate
         if is_partition || (may_be_part && is_generated(&name.stem)) {
             shard = Some(Shard { table: table_of_part(&name.stem), count: None });
         }
-        if hints.behaviour().joins_shards
-            && let Some(shard) = shard
+        if let Some(shard) = shard
             && (name.confidence != Confidence::Possible || shard.count.is_some())
         {
             let key = (
@@ -277,9 +272,6 @@ fn candidates(root: &Path, files: &[ListedFile], hints: &Hints) -> Vec<Candidate
         }
         tables.push(Candidate { table: Table::new(file), path, folder, name });
     }
-    if !hints.behaviour().joins_shards {
-        return tables;
-    }
 
     let outermost = tables.iter().filter(|table| table.is_sure()).map(Candidate::depth).min();
     let has_train = tables.iter().any(|table| table.rank(&TRAIN_NAMES).is_some());
@@ -288,7 +280,7 @@ fn candidates(root: &Path, files: &[ListedFile], hints: &Hints) -> Vec<Candidate
         // pandas and Spark write a folder where they are given the name of a file.
         let stem = last.trim_end_matches(".parquet");
         let is_nameless = table.table.first().partition_depth > 0 && table.name.stem.is_empty();
-        let is_file = hints.behaviour().joins_partitions && (stem != last || is_nameless);
+        let is_file = stem != last || is_nameless;
         if is_file && is_split(stem) && Some(table.depth() - 1) <= outermost {
             table.name.stem = stem.to_lowercase();
             table.folder = outer.to_owned();

@@ -28,11 +28,7 @@ use crate::{
     },
     label::{collector::TargetForm, joined::Joining},
     limits::memory,
-    source::{
-        choices::{GroupBy, LabelSource},
-        hints::Hints,
-        remark::Remark,
-    },
+    source::{choices::GroupBy, hints::Hints, remark::Remark},
     split::{TEST_NAMES, TRAIN_NAMES},
     store::texts::Texts,
     summary::listed_names,
@@ -64,27 +60,22 @@ pub(super) fn labelled(
     test_only: bool,
     hints: &Hints,
 ) -> Result<Option<Documents>, DataError> {
-    let is_like_photos = hints.behaviour().lists_texts_like_photos;
-    let medium = if is_like_photos { Medium::Texts } else { Medium::TxtFiles };
-    let texts = Vec::from_iter(contents.files.iter().filter(|file| medium.takes(file.file_name())));
+    let texts =
+        Vec::from_iter(contents.files.iter().filter(|file| Medium::Texts.takes(file.file_name())));
     let table = if hints.labels.is_none() { contents.sure_table() } else { None };
     let are_many = texts.len() >= MANY || hints.labels.is_some();
     let are_nested = texts.len() > 2 && texts.iter().all(|file| file.name.contains(&b'/'));
-    let may_be_set =
-        if table.is_some() { are_many && is_like_photos } else { are_many || are_nested };
+    let may_be_set = are_many || (table.is_none() && are_nested);
     if !may_be_set || texts.is_empty() {
         return Ok(None);
     }
 
     let Some(tree) = &contents.tree else { return Ok(None) };
-    let tree = tree.with_medium(medium);
+    let tree = tree.with_medium(Medium::Texts);
     let label = named.or(hints.label.as_deref()).filter(|name| *name != DEFAULT_LABEL);
     let is_in_list = named.is_some() || contents.sure_table().is_some();
-    let hints = &Hints {
-        label: if is_in_list { label.map(str::to_owned) } else { None },
-        labels: if is_like_photos { hints.labels } else { Some(LabelSource::Folders) },
-        ..hints.clone()
-    };
+    let hints =
+        &Hints { label: if is_in_list { label.map(str::to_owned) } else { None }, ..hints.clone() };
     let has_split_table = contents.has_table(&TRAIN_NAMES) || contents.has_table(&TEST_NAMES);
     let set = match (inventory(&tree, test_only, hints), table) {
         (Ok(set), None) => set,

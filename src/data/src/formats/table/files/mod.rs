@@ -121,9 +121,7 @@ pub(super) fn tables(
 
     let mut tests = Vec::new();
     let mut remarks = Vec::from_iter(others(choice.remark));
-    let reads_tests = hints.behaviour().reads_more_table_formats || !choice.are_doubtful;
-    let test_tables = if reads_tests { &choice.tests[..] } else { &[] };
-    for table in test_tables {
+    for table in &choice.tests {
         match open(table, &expected, reading, threshold, &mut |_, _| Ok(())) {
             Err(error) if choice.are_doubtful => {
                 remarks.push(Remark::Other(format!("not tested on {error}")))
@@ -187,7 +185,7 @@ fn test_columns(
     let targets = target.targets.as_ref();
     let own = targets.and_then(|targets| targets.in_test(train, test, hints));
     if !reading.test_only
-        && own.as_ref().is_some_and(|own| own.are_placeholders(test, 0..test.rows(), hints))
+        && own.as_ref().is_some_and(|own| own.are_placeholders(test, 0..test.rows()))
     {
         return Err(placeholder_warning(&file));
     }
@@ -286,11 +284,10 @@ fn mark_warning(marks: &[&str], labels: &BTreeSet<&str>) -> Option<Remark> {
 /// Whether the labels of a test split only stand in for the true ones.
 fn are_withheld(labels: &BTreeSet<&str>, trained: &BTreeSet<&str>, hints: &Hints) -> bool {
     let marks = unlabelled_marks(trained, hints);
-    let has_placeholders = hints.behaviour().finds_unlabelled;
     labels.iter().all(|label| {
         *label == "?"
             || marks.contains(label)
-            || (has_placeholders && !trained.contains(label) && is_placeholder(label))
+            || (!trained.contains(label) && is_placeholder(label))
     })
 }
 
@@ -322,8 +319,8 @@ fn with_splits(
     labels.retain(|split, _| {
         let rows =
             (0..sheet.rows()).filter(|row| splits.split(sheet.cell(*row, splits.index)) == *split);
-        let is_withheld = split.is_some()
-            && targets.is_some_and(|targets| targets.are_placeholders(sheet, rows, hints));
+        let is_withheld =
+            split.is_some() && targets.is_some_and(|targets| targets.are_placeholders(sheet, rows));
         remarks.extend(is_withheld.then(|| placeholder_warning("a test or validation split")));
         !is_withheld
     });

@@ -10,7 +10,6 @@ use super::{
 };
 use crate::{
     column::Column,
-    compat::Behaviour,
     contents::names::Medium,
     error::DataError,
     file_type,
@@ -217,7 +216,7 @@ impl Finder<'_> {
         };
 
         let tree = tree.with_medium(Medium::AllTexts);
-        let (mut files, mut left) = all_files(&tree, Behaviour::default())?;
+        let (mut files, mut left) = all_files(&tree)?;
         for _ in files.extract_if(.., |file| {
             self.is_output(&TableFile::within(path, &file.name, &file.location))
         }) {

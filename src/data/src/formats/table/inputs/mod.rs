@@ -226,7 +226,7 @@ fn profiles(sheet: &Sheet, column: usize, rows: &Sample<'_>, hints: &Hints) -> F
     let first: Vec<&str> = first.take(MAX_DATES).collect();
     let parts = DatePart::all_of(&first, hints.date_order).or_else(|| {
         DatePart::of_quarters(&first)
-            .filter(|_| hints.keeps_types() && !fits_categories(sheet, column, &rows.some))
+            .filter(|_| !hints.is_untyped && !fits_categories(sheet, column, &rows.some))
     });
     let (Some(parts), false) = (parts, are_codes) else {
         return Profile::of_texts(name, texts).map(|profile| vec![profile]).map_err(|reason| {

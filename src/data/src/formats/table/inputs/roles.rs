@@ -74,7 +74,7 @@ pub(in crate::formats::table) fn check_inherited(
         let Some(column) = sheet.find(Column::source(own)) else { continue };
         let is_declared =
             hints.declared.categorical.iter().any(|name| sheet.find(name) == Some(column));
-        let reason = if table.is_target(column) && hints.behaviour().reads_whole_targets {
+        let reason = if table.is_target(column) {
             "the model reads it as an input, so it cannot be the target; choose another --target, or train a new model without --init"
         } else if is_declared && own[0].text.is_none() {
             "the model does not read it as categories; leave it out of --categorical, or train a new model without --init"

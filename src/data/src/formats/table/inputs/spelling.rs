@@ -69,9 +69,6 @@ pub(in crate::formats::table) fn date_order(
     (name, part): (&str, DatePart),
     hints: &Hints,
 ) -> Result<DateOrder, DataError> {
-    if !hints.behaviour().adapts_to_spellings {
-        return Ok(part.order());
-    }
     match (date_evidence(sheet, column), hints.date_order) {
         (OrderEvidence::Proven(order), _) | (_, Some(order)) => Ok(order),
         (OrderEvidence::Ambiguous(cell), None) if has_dots(cell) => Ok(DateOrder::DayFirst),
@@ -103,7 +100,7 @@ impl Scale {
         hints: &Hints,
     ) -> Self {
         let had_signs = hints.percentages.iter().any(|name| name == Column::source(inputs));
-        if !hints.behaviour().adapts_to_spellings || had_signs == sheet.has_percent_signs(column) {
+        if had_signs == sheet.has_percent_signs(column) {
             return Self::AsWritten;
         }
 

@@ -133,10 +133,8 @@ pub(in crate::formats::table) fn compared(
         return Vec::new();
     }
     let mut compared = texts.to_vec();
-    if hints.behaviour().splits_fixed_sentences {
-        compared.retain(|name| {
-            !table.sheet.find(name).is_some_and(|column| has_fixed_sentences(table, column))
-        });
-    }
+    compared.retain(|name| {
+        !table.sheet.find(name).is_some_and(|column| has_fixed_sentences(table, column))
+    });
     compared
 }

@@ -68,7 +68,7 @@ pub(super) fn parse(
     };
     let mut parsed = Parsed::of_rows(header, records, b',');
     for (column, attribute) in attributes.iter().enumerate() {
-        let is_category = attribute.is_nominal && expected.behaviour.keeps_declared_types;
+        let is_category = attribute.is_nominal && !expected.is_untyped;
         parsed
             .types
             .insert(column, if is_category { ColumnType::Category } else { ColumnType::Number });

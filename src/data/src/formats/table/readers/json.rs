@@ -134,10 +134,10 @@ impl<'a> Objects<'a> {
             nested: BTreeSet::new(),
             listed: BTreeSet::new(),
             unquoted: BTreeSet::new(),
-            item_limit: match expected.is_list || expected.task == Task::Multilabel {
-                true => usize::MAX,
-                false if expected.behaviour.unwraps_json_labels => 2,
-                false => 0,
+            item_limit: if expected.is_list || expected.task == Task::Multilabel {
+                usize::MAX
+            } else {
+                2
             },
         }
     }
@@ -168,7 +168,7 @@ impl<'a> Objects<'a> {
 
     fn push_list(&mut self, column: usize, list: &str) -> Result<(), DataError> {
         const OPENINGS: [char; 2] = ['[', '{'];
-        let keeps_types = self.expected.behaviour.keeps_declared_types;
+        let keeps_types = !self.expected.is_untyped;
         let Parts(items) = serde_json::from_str(list).unwrap_or(Parts(Vec::new()));
         let items = Vec::from_iter(items.into_iter().map(RawValue::get));
         let is_deep = if keeps_types {
@@ -235,7 +235,7 @@ impl<'a> Objects<'a> {
 
     fn finish(mut self) -> Result<Parsed, DataError> {
         let expected = self.expected;
-        let keeps_types = expected.behaviour.keeps_declared_types;
+        let keeps_types = !expected.is_untyped;
         let name = |column: &usize| self.keys[*column].trim().to_owned();
         // Only a label is taken out of its list: in other rows, an input may have more items.
         let last_flat = self.order.iter().rfind(|column| !self.nested.contains(column)).copied();

@@ -65,7 +65,7 @@ impl Threshold {
         Self { rows: SAMPLE_ROWS, bytes: SAMPLE_BYTES, ..Self::TRAINING };
 
     pub(crate) fn for_training(hints: &Hints) -> Self {
-        if hints.may_reorder() {
+        if hints.splits_stably() {
             Self { rows: LOADED_ROWS, ..Self::TRAINING }
         } else {
             Self::TRAINING

@@ -70,21 +70,20 @@ pub(super) fn parse(
     };
 
     let (text, remark) = dialect::decode(file, &bytes, expected)?;
-    let is_only_csv = !expected.behaviour.reads_more_table_formats;
-    let mut parsed = if !is_only_csv && json::is_json(&text) {
+    let mut parsed = if json::is_json(&text) {
         require_memory(file, text.len(), TEXT_GROWTH)?;
         json::parse(file, &text, expected, watch)?
-    } else if !is_only_csv && is_arff(&text) {
+    } else if is_arff(&text) {
         require_memory(file, text.len(), 2 * TEXT_GROWTH)?;
         arff::parse(file, &text, expected, watch)?
-    } else if expected.behaviour.reads_fasttext && named_lines::is_fasttext(&text) {
+    } else if named_lines::is_fasttext(&text) {
         check_counts(file, text.lines().count(), 0)?;
         require_memory(file, text.len(), TEXT_GROWTH)?;
         named_lines::parse_fasttext(&text)
     } else {
         let (records, syntax) = dialect::split(file, &text, expected, watch)?;
         match orange::Header::of(&records, syntax.separator) {
-            Some(header) if !is_only_csv => header.parse(&records, &ColumnTypes::new(), expected),
+            Some(header) => header.parse(&records, &ColumnTypes::new(), expected),
             _ if expected.is_list && !b",;|\t".contains(&syntax.separator) => {
                 named_lines::parse(&text, expected.task)
             }

@@ -151,7 +151,7 @@ impl Header {
             }
             if role == Role::Class {
                 label.get_or_insert(kept.len());
-            } else if role == Role::Category && expected.behaviour.keeps_declared_types {
+            } else if role == Role::Category && !expected.is_untyped {
                 types.insert(kept.len(), ColumnType::Category);
             }
             kept.push(name);

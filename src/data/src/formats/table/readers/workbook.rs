@@ -69,7 +69,6 @@ pub(super) fn parse(
     watch: &mut TryWatch<'_>,
 ) -> Result<Parsed, DataError> {
     let extras = check_parts(file, bytes)?;
-    let interprets = expected.behaviour.interprets_workbooks;
     let mut workbook = Xlsx::new(Cursor::new(bytes)).map_err(|error| invalid(file, &error))?;
     let sheets = workbook.sheets_metadata().iter();
     let sheets = sheets.filter(|sheet| {
@@ -82,7 +81,7 @@ pub(super) fn parse(
     let mut filled = Vec::new();
     for name in names {
         let grid = Grid::new(file, bytes.len());
-        let grid = cells(grid, file, &mut workbook, &name, interprets, watch)?;
+        let grid = cells(grid, file, &mut workbook, &name, watch)?;
         if grid.cell_count() == 0 {
             continue;
         }
@@ -97,12 +96,12 @@ pub(super) fn parse(
 
     let empty = "the workbook has no visible sheet with values; open it in Excel and save it again";
     let Candidate { name, mut grid, .. } = best.ok_or_else(|| refused(file, empty))?;
-    if interprets && extras.has_merges {
+    if extras.has_merges {
         grid = grid.unmerged(merges(file, &mut workbook, &name)?)?;
     }
 
     let mut parsed = arranged(&grid, expected)?;
-    if interprets && extras.has_formulas {
+    if extras.has_formulas {
         let uncomputed = uncomputed_formulas(file, &mut workbook, &name, &parsed)?;
         check_formulas(file, &grid, &uncomputed, &parsed, expected)?;
     }
@@ -121,9 +120,7 @@ fn arranged(grid: &Grid<'_>, expected: &Expected) -> Result<Parsed, DataError> {
     let columns = grid.filled_columns();
     let records = grid.records(&columns, &[])?;
     let types = grid.numeric(&columns);
-    if expected.behaviour.interprets_workbooks
-        && let Some(header) = orange::Header::of(&records, b',')
-    {
+    if let Some(header) = orange::Header::of(&records, b',') {
         return Ok(header.parse(&records, &types, expected));
     }
     Ok(Parsed { types, ..dialect::arrange(records, columns.len(), b',', expected) })
@@ -214,7 +211,6 @@ fn cells<'a>(
     file: &Path,
     workbook: &mut Workbook<'_>,
     name: &str,
-    reads_percentages: bool,
     watch: &mut TryWatch<'_>,
 ) -> Result<Grid<'a>, DataError> {
     let mut reader =
@@ -228,7 +224,7 @@ fn cells<'a>(
         let (row, column) = cell.get_position();
         let value = cell.get_value();
         let line = row as usize + 1;
-        let is_percentage = reads_percentages && are_percentages.get(style) == Some(&true);
+        let is_percentage = are_percentages.get(style) == Some(&true);
         let text = if is_percentage && let DataRef::Float(fraction) = value {
             percentage(*fraction)
         } else {

@@ -1,7 +1,7 @@
 //! Targets that are read whole or refused, and what the user can say about a column.
 
 use super::targets::{read, read_files, says, table, with_task, x};
-use crate::{Data, DecimalMark, Declarations, Hints, Reading, Remark, Rules, Task};
+use crate::{Data, DecimalMark, Declarations, Hints, Reading, Remark, Task};
 
 fn declaring(task: Task, change: impl FnOnce(&mut Declarations)) -> Hints {
     let mut hints = with_task(task);
@@ -62,8 +62,6 @@ fn one_notation_explains_every_number() {
     says(&prices("$#", "50"), hints, "from 50 to");
     says(&prices("#", "NA"), hints, "29 rows without a number");
 
-    let earlier = Hints { rules: Rules::V07, ..hints.clone() };
-    says(&prices("#", "ask"), &earlier, "29 rows without a number");
     let model = Hints { classes: vec!["price".to_owned()], ..hints.clone() };
     says(&prices("#", "ask"), &model, "29 rows without a number");
     says(&prices("#", "<7"), &model, "29 rows without a number");

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use crate::{Column, Data, Hints, Reading, Remark, Rules, Source, TextColumns, digits::Stream};
+use crate::{Column, Data, Hints, Reading, Remark, Source, TextColumns, digits::Stream};
 
 pub(super) const TOPICS: [&str; 3] = ["billing", "delivery", "login"];
 
@@ -42,10 +42,10 @@ pub(super) fn read(path: &Path, hints: Hints) -> Result<Data, String> {
     source.read_with(&Reading::default(), &hints, &mut |_, _| {}).map_err(|error| error.to_string())
 }
 
-fn open(table: &str, rules: Rules) -> Result<Data, String> {
+fn open(table: &str) -> Result<Data, String> {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, table).unwrap();
-    read(file.path(), Hints { rules, ..Hints::default() })
+    read(file.path(), Hints::default())
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn the_topic_is_learnt_from_the_text_alone() {
         ("label,text,is_valid", "@,$,<0 0 0 1>"),
         ("label,text", "@,\"Hello\n$ for 1,200\nthanks\""),
     ] {
-        let data = open(&table(header, pattern), Rules::Current).unwrap();
+        let data = open(&table(header, pattern)).unwrap();
         let found = data.found().unwrap();
         assert_eq!(data.names(), TOPICS, "{found}");
         assert_eq!(
@@ -88,13 +88,10 @@ fn two_readings_are_refused_with_the_flag() {
         ("mood,text,country", "@,$,<fr de>", "mood, country"),
         ("text,money,post", "$,<1 0 1>,<0 1 1>", "money, post"),
     ] {
-        let error = open(&table(header, pattern), Rules::Current).unwrap_err();
+        let error = open(&table(header, pattern)).unwrap_err();
         assert!(error.contains(names) && error.contains("--target"), "{error}");
     }
-    assert_eq!(
-        open(&table("country,text,team", "<fr de>,$,@"), Rules::Current).unwrap().names(),
-        TOPICS
-    );
+    assert_eq!(open(&table("country,text,team", "<fr de>,$,@")).unwrap().names(), TOPICS);
 }
 
 #[test]
@@ -103,11 +100,9 @@ fn a_column_of_splits_gives_the_last_one_with_labels() {
         ("<0 1 2 0 1>", "18 rows for validation left out"),
         ("<0 1 2 0 -1>", "18 rows without a label left out"),
     ] {
-        let data = open(
-            &table("x,kind,split", &format!("#.5,{labels},<train train train dev test>")),
-            Rules::Current,
-        )
-        .unwrap();
+        let data =
+            open(&table("x,kind,split", &format!("#.5,{labels},<train train train dev test>")))
+                .unwrap();
         assert_eq!((data.shape().train, data.shape().test, data.shape().classes), (54, 18, 3));
         assert!(data.found().unwrap().contains(left_out), "{:?}", data.found());
     }
@@ -122,7 +117,7 @@ fn doubtful_labels_and_columns_get_a_warning() {
         (",<fern moss moss+fern>", 3, Some("`moss+fern` looks like several labels")),
         ("<*  **  *?  ?*  ?? >,<no yes>", 2, Some("`mark` gives the label away")),
     ] {
-        let data = open(&table("x,mark,label", &format!("#.5,{pattern}")), Rules::Current).unwrap();
+        let data = open(&table("x,mark,label", &format!("#.5,{pattern}"))).unwrap();
         let warnings =
             String::from_iter(data.remarks().iter().filter_map(Remark::warning_about_data));
         assert_eq!(data.shape().classes, classes, "{pattern}");
@@ -136,22 +131,15 @@ fn doubtful_labels_and_columns_get_a_warning() {
 #[test]
 fn sentences_that_recur_are_categories() {
     let rows = (0..600).map(|row| format!("{},{row}.5,team{}\n", message(row % 20), row % 4));
-    let data =
-        open(&format!("alarm,minutes,team\n{}", String::from_iter(rows)), Rules::Current).unwrap();
+    let data = open(&format!("alarm,minutes,team\n{}", String::from_iter(rows))).unwrap();
     let roles = Vec::from_iter(data.column_roles().iter().map(|column| column.role.as_str()));
     assert_eq!(roles, ["categories (20)", "numbers", "the label"]);
 }
 
 #[test]
-fn the_rules_of_a_stored_run_still_give_its_set() {
-    let table = table("x,kind,split", "#.5,@,<train train train test>");
-    assert_eq!(open(&table, Rules::V06).unwrap().names(), ["test", "train"]);
-}
-
-#[test]
 fn the_spelling_of_numbers_does_not_change_a_set() {
     let [one, other] = ["#.50,<1.0 NA 1e-05>,@", "#.5,<1  0.00001>,@"]
-        .map(|pattern| open(&table("x,z,kind", pattern), Rules::Current).unwrap());
+        .map(|pattern| open(&table("x,z,kind", pattern)).unwrap());
     assert_eq!(one.id(), other.id());
 }
 
@@ -168,7 +156,7 @@ fn only_a_true_split_decides_which_rows_are_trained_on() {
         ("x,label,is_valid", "#.5,@,<0 0 0 1>", 90, "numbers"),
         ("x,team,phase", "#.5,<a b>,<dev testing training>", 90, "the label"),
     ] {
-        let data = open(&table(header, pattern), Rules::Current).unwrap();
+        let data = open(&table(header, pattern)).unwrap();
         assert_eq!(
             (data.sample_count(), data.shape().classes, data.column_roles()[2].role.as_str()),
             (samples, 3, role)
@@ -185,14 +173,4 @@ fn a_model_finds_its_one_hot_columns_anywhere() {
     let hints =
         Hints { label: Some("label".to_owned()), classes: classes.clone(), ..Hints::default() };
     assert_eq!(read(file.path(), hints).unwrap().names(), classes);
-}
-
-#[test]
-fn a_single_text_keeps_the_order_of_its_rows() {
-    let table = table("weight,text,label", "1.0,$,@");
-    let [now, earlier] = [Rules::Current, Rules::V06].map(|rules| {
-        let data = open(&table, rules).unwrap();
-        Vec::from_iter((0..90).map(|row| data.texts().unwrap().read(row).unwrap()))
-    });
-    assert_eq!(now, earlier);
 }

@@ -76,13 +76,11 @@ fn regression_reads_any_numbers_and_counts_the_rest() {
     says(&untidy, regression, "refused .. `inf` .. --missing");
     let mut declared = regression.clone();
     declared.declared.missing = vec!["inf".to_owned(), "tall".to_owned()];
-    for hints in [&declared, &Hints { rules: crate::Rules::V07, ..regression.clone() }] {
-        says(&untidy, hints, "by its name .. 100 rows without a number to learn left out");
-        let mut numbers = target_rows(&read(&untidy, hints).unwrap()).concat();
-        numbers.sort_by(f64::total_cmp);
-        numbers.dedup();
-        assert_eq!(numbers, [-999.0, -1.0, 0.1, 3.0, 1200.5]);
-    }
+    says(&untidy, &declared, "by its name .. 100 rows without a number to learn left out");
+    let mut numbers = target_rows(&read(&untidy, &declared).unwrap()).concat();
+    numbers.sort_by(f64::total_cmp);
+    numbers.dedup();
+    assert_eq!(numbers, [-999.0, -1.0, 0.1, 3.0, 1200.5]);
 
     let kinds = table("x,kind", |at| format!("{},{}", x(at), ["oak", "elm"][at % 2]));
     says(&kinds, regression, "refused .. regression needs numbers .. --target");

@@ -5,7 +5,7 @@ mod targets;
 use std::{collections::BTreeMap, fs, io::Write as _, path::Path};
 
 use crate::{
-    Data, Hints, LabelSource, Reading, Rules, Source,
+    Data, Hints, LabelSource, Reading, Source,
     fixtures::png,
     formats::folder::tests::{put, tar},
 };
@@ -260,7 +260,6 @@ fn a_flag_decides_between_folders_and_names() {
         );
         assert_eq!(named(LabelSource::Folders), folders);
         assert_eq!(named(LabelSource::Names), ["xx", "yy"]);
-        assert_eq!(classes(Hints { rules: Rules::V03, ..Hints::default() }).unwrap(), ["xx", "yy"]);
     }
 }
 
@@ -337,24 +336,15 @@ fn folders_that_name_classes_stay_the_classes() {
     ];
     for (images, lists) in cases {
         let dir = folder(&files(images, lists));
-        let [old, new] = [Rules::V02, Rules::Current].map(|rules| {
-            read(
-                dir.path(),
-                false,
-                &Hints { rules, split: crate::SplitPlan::LEGACY, ..Hints::default() },
-            )
-            .unwrap()
-        });
-        assert!(old.id() == new.id() && !new.has_newer_layout(), "{images} {lists:?}");
+        let [found, by_folders] = [None, Some(LabelSource::Folders)]
+            .map(|labels| read(dir.path(), false, &Hints { labels, ..Hints::default() }).unwrap());
+        assert_eq!(found.id(), by_folders.id(), "{images} {lists:?}");
     }
 }
 
 #[test]
-fn earlier_rules_stay_and_a_changed_list_is_noticed() {
+fn a_changed_list_is_noticed() {
     let dir = folder(&files("train/#.png test/t#.png", &["labels.csv:id,label:#,@"]));
-    let old = read(dir.path(), false, &Hints { rules: Rules::V02, ..Hints::default() }).unwrap();
-    assert_eq!(old.names(), ["test", "train"]);
-    assert!(read(dir.path(), false, &Hints::default()).unwrap().has_newer_layout());
     let source = Source::Folder { path: dir.path().to_owned() };
     let stamp = || source.stamp(&Reading::default(), &Hints::default()).unwrap();
     let before = stamp();

@@ -39,8 +39,8 @@ fn multilabel() -> Hints {
     Hints { task: Some(Task::Multilabel), ..Hints::default() }
 }
 
-fn released() -> Hints {
-    Hints { rules: Rules::V07, ..Hints::default() }
+fn untyped() -> Hints {
+    Hints { is_untyped: true, ..Hints::default() }
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn json_keeps_its_lists_and_nulls_where_labels_are_learnt() {
         [r#"["a|b","[c]"]"#, "[]", "null", "[1.0,false]", "null", "", "null"]
     );
     assert_eq!(cells(&table, 2), [""; 7]);
-    let table = parsed(&rows[1..].concat(), &Hints { rules: Rules::V07, ..multilabel() }).unwrap();
+    let table = parsed(&rows[1..].concat(), &Hints { is_untyped: true, ..multilabel() }).unwrap();
     assert_eq!(cells(&table, 1), ["", "", "1.0|false", "1|null", ""]);
 }
 
@@ -72,7 +72,7 @@ fn formats_declare_their_categories_and_strings() {
             Vec::from_iter(parsed(&text, &Hints::default()).unwrap().types.into_values()),
             types
         );
-        assert!(parsed(&text, &released()).unwrap().types.values().all(|old| *old == Number));
+        assert!(parsed(&text, &untyped()).unwrap().types.values().all(|old| *old == Number));
     }
 }
 
@@ -100,8 +100,6 @@ fn no_other_column_is_learnt_in_place_of_an_unread_one() {
 fn partitions_are_the_table_that_was_written() {
     let plain = read_fixture("plants.parquet", &Hints::default()).unwrap();
     assert_eq!(read_fixture("partitioned", &Hints::default()).unwrap().id(), plain.id());
-    let refusal = read_fixture("partitioned", &released()).unwrap_err();
-    assert!(refusal.to_string().contains("several tables"));
 
     let part = fixture("partitioned/soil=clay/species=ivy");
     let asked = crate::PredictionInput::open(&part, plain.table(), &Hints::default())
@@ -166,7 +164,7 @@ fn many_quarters_are_dates() {
     let quarter = |at: usize| format!("{}Q{}", 1940 + at / 4, at % 4 + 1);
     assert_eq!(first_input("q", quarter, &hints).name, "q (year, of quarters)");
     assert!(first_input("q", |at| format!("2020Q{}", at % 4 + 1), &hints).text.is_some());
-    assert_eq!(first_input("q", quarter, &Hints { rules: Rules::V07, ..hints }).name, "x");
+    assert_eq!(first_input("q", quarter, &Hints { is_untyped: true, ..hints }).name, "x");
 }
 
 #[test]
@@ -224,7 +222,6 @@ fn a_file_of_photos_is_a_set_of_its_column_image() {
         crate::ImageList::open(&fixture("masks.parquet")).unwrap().remark().unwrap(),
         column
     );
-    assert_ne!(data.id(), read_fixture("masks.parquet", &released()).unwrap().id());
 
     let absent = Hints { label: Some("colour".to_owned()), ..Hints::default() };
     let said = read_fixture("photos", &absent).unwrap_err().to_string();
@@ -246,5 +243,5 @@ fn a_duration_is_a_number_of_days() {
         source.read_with(&all, &hints, &mut |_, _| {}).unwrap().table()[0].clone()
     };
     assert_eq!(inputs(text(spans), Hints::default()).mean, (0.25 - 0.25 + 2.0 + 3.0) / 4.0);
-    assert!(inputs(text(spans), released()).text.is_some());
+    assert!(inputs(text(spans), untyped()).text.is_some());
 }

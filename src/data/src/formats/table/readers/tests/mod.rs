@@ -6,7 +6,7 @@ mod spellings;
 use std::fs;
 
 use crate::{
-    Data, DataError, Hints, Reading, Rules, Source,
+    Data, DataError, Hints, Reading, Source,
     fixtures::{cancel_source, corrupted, gzip, zip},
     formats::table::{
         dialect::parsed::{REPORTED_ROWS, SPLIT},
@@ -296,7 +296,6 @@ fn leading_zeros_keep_labels_apart_except_for_older_models() {
     let names = |hints: Hints| read(&text, &hints).unwrap().names().join(" ");
     let all = "0 1 007 07 7 01234";
     assert_eq!(names(Hints::default()), all);
-    assert_eq!(names(Hints { rules: Rules::V02, ..Hints::default() }), "0 1 7 1234");
     for known in [all, "0 1 7 1234"] {
         let classes = known.split(' ').map(str::to_owned).collect();
         assert_eq!(names(Hints { classes, ..Hints::default() }), known);

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{csv, open, parts, read, says, sheet, table, workbook, zip_of};
-use crate::{Column, Data, DateOrder, Hints, Rules, SplitPlan, formats::table::tests::Asked};
+use crate::{Column, Data, DateOrder, Hints, formats::table::tests::Asked};
 
 fn detailed(bytes: impl AsRef<[u8]>) -> Data {
     read(bytes, &Hints { is_detailed: true, ..Hints::default() }).unwrap()
@@ -67,10 +67,7 @@ fn percentages_are_the_same_in_a_workbook_and_in_its_csv() {
     let trained = detailed(&book);
     assert_eq!(trained.id(), detailed(&percent).id());
     assert!(ask(&trained, &fractions, None).unwrap().remarks[0].contains("had percentages"));
-    let earlier = read(&book, &Hints { rules: Rules::V03, is_detailed: true, ..Hints::default() });
-    let earlier = earlier.unwrap();
-    let ranked = Hints { split: SplitPlan::LEGACY, is_detailed: true, ..Hints::default() };
-    assert_eq!(earlier.id(), read(&fractions, &ranked).unwrap().id());
+    let earlier = detailed(&fractions);
     let answered = |bytes: &[u8]| ask(&earlier, bytes, None).unwrap().samples.row(2).to_vec();
     assert_eq!(answered(&book), answered(fractions.as_bytes()), "a stored model keeps its answers");
 }
