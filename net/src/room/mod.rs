@@ -5,69 +5,33 @@
 //! Rule: a process that has met a member never moves to another room, because it may hold that member's data.
 
 pub(crate) mod code;
+mod error;
 pub(crate) mod files;
 pub(crate) mod handover;
 pub(crate) mod record;
+mod removal;
+mod stored;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::{fmt, io};
 
 use ffp2p_files::host::home_state;
 use ffp2p_proto::Hash;
 use parking_lot::Mutex;
 
-use self::code::{Code, MAX_CODE, MIN_CODE, as_generated};
-use self::files::{
-    MAX_MACHINES, Machines, RoomFile, is_removed, point_to, record_removal, usual_folder,
-};
-use self::record::{MAX_REMOVED, Record, Renewal};
+use self::code::{Code, as_generated};
+pub use self::error::RoomError;
+use self::files::{MAX_MACHINES, Machines, RoomFile, point_to, usual_folder};
+use self::record::Record;
+use self::stored::{load_given, load_remembered, remember_in};
 use crate::access::machine::MachineId;
 
 /// The environment variable whose secret takes the place of the remembered code.
 pub const SECRET_VARIABLE: &str = "FFP2P_SECRET";
-
-/// Why a room cannot be entered.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum RoomError {
-    /// The code is too short or too long.
-    #[error("a code or a secret has {MIN_CODE} to {MAX_CODE} characters, on one line")]
-    Length,
-    /// The code is an invitation's.
-    #[error(
-        "that is an invitation's code, which is not remembered; type it at `ffp2p join --secret`"
-    )]
-    ForGuests,
-    /// A member has removed this machine from the code's room.
-    #[error("this machine was removed from the room of that code; ask a member for its new one")]
-    Removed,
-    /// The room's file cannot be used.
-    #[error("{}: {why}; `ffp2p room join` or `ffp2p room leave` replaces it", path.display())]
-    Unreadable {
-        /// The file.
-        path: PathBuf,
-        /// The cause.
-        why: String,
-    },
-    /// The room's file cannot be written.
-    #[error("{}: {source}; set XDG_STATE_HOME to a folder that you can write to", path.display())]
-    NotStored {
-        /// The file.
-        path: PathBuf,
-        /// The system's error.
-        source: io::Error,
-    },
-    /// The user has no folder for the room's file.
-    #[error("there is no home folder to keep the room's code in; set XDG_STATE_HOME")]
-    NoHome,
-    /// The system gives no random numbers.
-    #[error("no code can be generated: {0}")]
-    NoEntropy(String),
-}
 
 /// Why a process is no longer in its room.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -237,7 +201,10 @@ impl Room {
         let given = self.given()?;
         let is_given = given.is_some();
         let (record, file) = match given {
-            Some(code) => load_given(self.0.folder.as_deref(), code)?,
+            Some(code) => match load_given(self.0.folder.as_deref(), code) {
+                Err(RoomError::Removed) => return Err(RoomError::RemovedSecret),
+                loaded => loaded?,
+            },
             None => load_remembered(self.0.folder.as_deref())?,
         };
         if let Some(folder) = self.0.folder.as_deref().filter(|_| self.0.is_users && !is_given) {
@@ -279,7 +246,7 @@ impl Room {
     /// Whether a flag, the environment or the program has given the code.
     #[must_use]
     pub fn is_given(&self) -> bool {
-        self.opened().is_ok_and(|state| state.is_given)
+        self.given().is_ok_and(|code| code.is_some())
     }
 
     /// Whether other processes of this user come to this room without being given its code.
@@ -365,26 +332,6 @@ impl Room {
         RoomFile::remembered(&usual_folder().ok_or(RoomError::NoHome)?).remove()
     }
 
-    /// Gives the room a new code, which the nodes of this process hand to all their peers but the `removed` ones.
-    /// The `present` machines have the old code, so they are members even if they were removed before.
-    ///
-    /// # Errors
-    /// If the new code cannot be stored. The old one then stays.
-    pub fn renew(&self, removed: &[MachineId], present: &[MachineId]) -> Result<(), RoomError> {
-        let State { record, file, .. } = self.opened()?;
-        let earlier = record.removed.iter().filter(|machine| !present.contains(machine));
-        let removed = removed.iter().chain(earlier).copied().take(MAX_REMOVED).collect();
-        let renewed = record.renewed(Code::generate()?, removed);
-
-        let _on_disk = self.0.on_disk.lock();
-        if let Some(file) = &file {
-            file.replace(&renewed)?;
-        }
-        self.change(|state| state.set_record(renewed));
-        self.save_machines();
-        Ok(())
-    }
-
     /// The Noise prologue, and the revision that it belongs to. `None` once the process has left the room.
     pub(crate) fn key(&self) -> Option<(Hash, u64)> {
         self.read(|state| state.exit.is_none().then(|| (state.record.code.key(), state.revision)))?
@@ -400,64 +347,6 @@ impl Room {
             removed: state.record.removed.clone(),
         };
         self.read(standing).unwrap_or_default()
-    }
-
-    pub(crate) fn renewal(&self) -> Option<Renewal> {
-        self.read(|state| state.record.renewal())
-    }
-
-    /// Whether this is the present code.
-    pub(crate) fn has_code(&self, code: &str) -> bool {
-        self.read(|state| state.record.code.text() == code).unwrap_or(false)
-    }
-
-    /// Whether the code is known to have replaced another.
-    pub(crate) fn has_former_codes(&self) -> bool {
-        self.read(|state| !state.record.former.is_empty()).unwrap_or(false)
-    }
-
-    /// Takes a member's new code, if it replaces the present one. It blocks.
-    ///
-    /// A machine that had to type the new code learns here which ones it has replaced, and so keeps its runs.
-    pub(crate) fn adopt(&self, Renewal { code, former, removed }: Renewal) {
-        let Ok(code) = Code::new(&code) else { return };
-        let _on_disk = self.0.on_disk.lock();
-        let adopted = self.change(|state| {
-            let own = &state.record;
-            let record = if own.code == code && own.former.is_empty() {
-                Record { former, ..own.clone() }
-            } else if own.yields_to(&code, &former) {
-                Record { code, former, removed: removed.into_iter().map(MachineId).collect() }
-            } else {
-                return None;
-            };
-            state.exit.is_none().then(|| state.set_record(record.clone()))?;
-            state.file.clone().zip(Some(record))
-        });
-        let Some((file, record)) = adopted.flatten() else { return };
-
-        // The user may have left the room a moment ago.
-        let is_wanted = match file.read() {
-            Ok(Some(stored)) => record.knows(stored.code.key()) || record.is_rival(&stored.former),
-            Ok(None) | Err(_) => !file.is_remembered(),
-        };
-        if is_wanted && let Err(error) = file.replace(&record) {
-            tracing::warn!("the room's new code lasts only as long as this process: {error}");
-        }
-        self.save_machines();
-    }
-
-    /// Learns that a member has removed this machine. It blocks.
-    ///
-    /// Members that were off still have the old code, so the machine never uses it again. The room's file stays,
-    /// because hosts that share it are about to write the new code there.
-    pub(crate) fn be_removed(&self) {
-        if let Some((folder, (key, _))) = self.0.folder.as_ref().zip(self.key())
-            && let Err(error) = record_removal(folder, key)
-        {
-            tracing::warn!("this machine's removal cannot be recorded: {error}");
-        }
-        self.change(|state| state.leave(Exit::Removed));
     }
 
     /// Notes a member. Returns whether [`Room::save_met`] has something to save.
@@ -495,93 +384,4 @@ impl Room {
         all.extend(machines);
         file.save_machines(&all);
     }
-
-    /// Takes up what another process has written to the room's file. It blocks.
-    pub(crate) fn follow_file(&self) {
-        let _on_disk = self.0.on_disk.lock();
-        let Some(Some(file)) =
-            self.read(|state| state.file.clone().filter(|_| state.exit.is_none()))
-        else {
-            return;
-        };
-        // A file that cannot be read now says nothing about the room.
-        let Ok(text) = file.text() else { return };
-        if self.read(|state| state.text == text) == Some(true) {
-            return;
-        }
-        let Ok(stored) = text.as_deref().map(|text| file.parse(text)).transpose() else { return };
-
-        self.change(|state| {
-            state.text = text;
-            match stored {
-                Some(stored) if state.record.yields_to(&stored.code, &stored.former) => {
-                    state.set_record(stored);
-                }
-                Some(stored) if stored.code == state.record.code && !stored.former.is_empty() => {
-                    state.set_record(stored);
-                }
-                Some(stored)
-                    if state.record.knows(stored.code.key())
-                        || state.record.is_rival(&stored.former) => {}
-                _ if state.is_given => state.file = None,
-                Some(stored) if !state.has_members() => {
-                    state.set_record(stored);
-                    state.entered_at = state.revision;
-                }
-                _ => state.leave(Exit::Left),
-            }
-        });
-    }
-}
-
-fn load_given(folder: Option<&Path>, code: Code) -> Result<(Record, Option<RoomFile>), RoomError> {
-    let key = code.key();
-    let file = folder.map(|folder| RoomFile::of_key(folder, key));
-    let stored = file.as_ref().map(RoomFile::read).transpose()?.flatten();
-    let record = stored.unwrap_or_else(|| Record::new(code));
-    if folder.is_some_and(|folder| is_removed(folder, record.code.key())) {
-        return Err(RoomError::Removed);
-    }
-    Ok((record, file))
-}
-
-fn load_remembered(folder: Option<&Path>) -> Result<(Record, Option<RoomFile>), RoomError> {
-    let file = folder.map(RoomFile::remembered);
-    if let Some(record) = file.as_ref().map(RoomFile::read).transpose()?.flatten() {
-        match folder.filter(|folder| is_removed(folder, record.code.key())) {
-            Some(folder) => RoomFile::remembered(folder).remove()?,
-            None => return Ok((record, file)),
-        };
-    }
-
-    let record = Record::new(Code::generate()?);
-    let Some(file) = file else { return Ok((record, None)) };
-    match file.create(&record) {
-        Ok(()) => Ok((record, Some(file))),
-        // Another process of this user may have been faster.
-        Err(error) => match file.read() {
-            Ok(Some(theirs)) => Ok((theirs, Some(file))),
-            Ok(None) | Err(_) => {
-                tracing::warn!(
-                    "the room's code cannot be stored, so it lasts for one command: {error}"
-                );
-                Ok((record, None))
-            }
-        },
-    }
-}
-
-fn remember_in(folder: &Path, code: Code) -> Result<(), RoomError> {
-    if code.is_for_guests() {
-        return Err(RoomError::ForGuests);
-    }
-
-    // A damaged file is replaced.
-    let file = RoomFile::remembered(folder);
-    let (record, _) = load_given(Some(folder), code)?;
-    if file.read().unwrap_or_default().is_none_or(|present| present.code != record.code) {
-        file.replace(&record)?;
-        file.forget_machines();
-    }
-    Ok(())
 }

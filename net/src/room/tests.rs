@@ -110,6 +110,33 @@ fn a_given_secret_is_not_stored_but_its_successor_is() {
 }
 
 #[test]
+fn a_new_code_that_is_given_is_not_stored() {
+    let [here, there] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let remover = process(here.path());
+    remover.renew(&[PEER], &[]).unwrap();
+    let visitor = with_secret(there.path(), &remover.code().unwrap());
+    visitor.adopt(remover.renewal().unwrap());
+    assert_eq!((visitor.marks(), fs::read_dir(&there).unwrap().count()), (remover.marks(), 0));
+}
+
+#[test]
+fn the_winner_of_two_removals_stays_in_the_file() {
+    let homes = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let mut removers = [0, 1].map(|at| with_secret(homes[at].path(), "correct horse"));
+    for remover in &removers {
+        remover.renew(&[PEER], &[]).unwrap();
+    }
+    removers.sort_by_key(|remover| std::cmp::Reverse(remover.keys()[0]));
+
+    // Two processes of a third machine each hear of one removal, the winner's first.
+    let processes = [(); 2].map(|()| with_secret(homes[2].path(), "correct horse"));
+    for (process, remover) in processes.iter().zip(&removers) {
+        process.adopt(remover.renewal().unwrap());
+    }
+    assert_eq!(with_secret(homes[2].path(), "correct horse").keys(), removers[0].keys());
+}
+
+#[test]
 fn a_machine_that_types_the_new_code_learns_the_former_ones() {
     let [here, there] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let remover = process(here.path());
