@@ -236,6 +236,69 @@ fn a_machine_is_removed_also_from_the_room_of_a_given_secret() {
     });
 }
 
+/// A helper on machine `number` that has the model `staff` of machine `owner`, whose command has ended.
+fn help_to_the_end(machines: &Machines, owner: usize, number: usize) {
+    let mut helper = join(machines, number, &["--wait"]);
+    let mut owner = join(machines, owner, &[&table(machines), "--epochs=3"]);
+    owner.wait("done");
+    helper.wait("done");
+}
+
+fn lists_staff(machines: &Machines, number: usize) -> bool {
+    output(machines, number, &["runs"]).contains("staff")
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_waiting_helper_leaves_its_models_behind_when_it_enters_another_room() {
+    let Some(machines) = Machines::in_a_lan(2) else { return };
+    help_to_the_end(&machines, 0, 0);
+    let _helper = join(&machines, 0, &["--wait"]);
+    let mut other = join(&machines, 1, &["--wait"]);
+    other.wait_for("the helper", says("in another room"));
+
+    let_in(&machines, 1, 0);
+    assert!(listing(&machines, 1).iter().any(|event| event["name"] == "pc0"));
+    assert!(!lists_staff(&machines, 1));
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_helper_that_missed_a_removal_still_gives_out_its_models() {
+    let Some(machines) = Machines::in_a_lan(4) else { return };
+    for newcomer in 1..3 {
+        let_in(&machines, 0, newcomer);
+    }
+    help_to_the_end(&machines, 0, 1);
+    let mut removed = join(&machines, 2, &["--wait"]);
+    removed.wait("note");
+    output(&machines, 0, &["room", "remove", "pc2"]);
+
+    for newcomer in [1, 3] {
+        let_in(&machines, 0, newcomer);
+    }
+    let mut helper = join(&machines, 1, &["--wait"]);
+    helper.wait("note");
+    // Only a member that knows the former code can tell the helper of it.
+    listing(&machines, 0);
+    assert!(lists_staff(&machines, 3));
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn a_job_that_has_moved_along_resumes_in_its_new_room() {
+    let Some(machines) = Machines::in_a_lan(2) else { return };
+    let mut helper = join(&machines, 1, &["--wait"]);
+    let mut owner = join(&machines, 0, &[&table(&machines), ENDLESS]);
+    owner.wait("ready");
+    let_in(&machines, 1, 0);
+    helper.wait("ready");
+    owner.wait_for("the helper", is_peer("joined", "pc1"));
+    drop((owner, helper));
+
+    join(&machines, 0, &[]).wait("ready");
+}
+
 #[cfg(target_os = "linux")]
 #[test]
 fn the_code_is_typed_once_from_nothing_to_the_exported_model() {

@@ -62,7 +62,7 @@ pub(super) fn run(args: RoomArgs) -> Result<(), CommandError> {
             let network = args.network.visitor()?;
             let removal =
                 Online::start(env, &network)?.block_on(remove(env, &network, machines))?;
-            print_removal(&args, &removal);
+            print_removal(&args, &removal, network.room.is_given());
             Ok(())
         }
     }
@@ -241,7 +241,11 @@ fn print_jobs(jobs: &[QueuedJob]) {
     print_table(&table);
 }
 
-fn print_removal(args: &RoomArgs, Removal { removed, reached, missed }: &Removal) {
+fn print_removal(
+    args: &RoomArgs,
+    Removal { removed, reached, missed }: &Removal,
+    has_secret: bool,
+) {
     let names =
         |members: &[Member]| Vec::from_iter(members.iter().map(|member| member.name.clone()));
     if args.json {
@@ -261,8 +265,12 @@ fn print_removal(args: &RoomArgs, Removal { removed, reached, missed }: &Removal
     );
     say(args, &text);
     if !missed.is_empty() {
+        let remedy = match has_secret {
+            true => "replace their secret with",
+            false => "type `ffp2p room join` there, with",
+        };
         print_note(&format!(
-            "not reached: {}. Type `ffp2p room join` there, with the code that `ffp2p room code` prints here. \
+            "not reached: {}. If they are to stay, {remedy} the code that `ffp2p room code` prints here. \
              Until then they are in the old room",
             names(missed).join(", ")
         ));

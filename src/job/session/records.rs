@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ffp2p_net::{Handle, MachineId};
+use ffp2p_net::{Config, Handle};
 use ffp2p_proto::{Hash, MAX_MEMBERS, phases::Standing};
 use tokio::{sync::watch, task::spawn_blocking};
 
@@ -16,9 +16,12 @@ use crate::{
     events::{EventSink, notes::note},
     node::{FoundRun, OwnState, description::run_info, joining::network::record_run, sweep::Saved},
     spec::{Spec, checkpoint::checkpoints_len},
-    store::kept::{
-        catalogue::{Catalogue, Entry, Role, Scope},
-        helped::{HelpedRuns, MAX_RUNS},
+    store::{
+        Audience,
+        kept::{
+            catalogue::{Catalogue, Entry, Role, Scope},
+            helped::{HelpedRuns, MAX_RUNS},
+        },
     },
     train::config::repeated::entry_for,
 };
@@ -169,25 +172,47 @@ pub(super) fn percent(state: &OwnState) -> u8 {
     }
 }
 
-/// Records the machines that join the run, and its completion, until the node ends.
+/// Records that a running job has moved along to another room, so that it resumes there.
+fn record_room(env: &Env, entry: &Entry, network: &Config) {
+    let catalogue = Catalogue::of(env);
+    let access = network.access_digest().to_string();
+    catalogue.amend(entry, |entry| entry.access = Some(access));
+    for store in entry.stores(&catalogue.state()) {
+        if let Err(error) = Audience::of(network).record(&entry.folder_in(&store)) {
+            tracing::warn!(%error, "the run's new room is not recorded");
+        }
+    }
+}
+
+/// Records the machines that join the run, its room and its completion, until the node ends.
 pub(super) async fn keep_recording(
     env: Env,
     mut entry: Entry,
-    me: MachineId,
+    network: Config,
     net: Handle,
     mut state: watch::Receiver<OwnState>,
 ) {
+    let me = network.machine.id();
+    let mut room = network.room.marks();
     while let Some(peers) = net.endpoints().await {
+        let has_moved = room != network.room.marks() && network.room.exit().is_none();
+        if has_moved && entry.percent < 100 {
+            room = network.room.marks();
+            let (env, entry, network) = (env.clone(), entry.clone(), network.clone());
+            // A panic in the task has been logged.
+            let _ = spawn_blocking(move || record_room(&env, &entry, &network)).await;
+        }
+
         let before = entry.clone();
         let members = peers
             .iter()
             .filter(|peer| peer.machine != me && peer.runs.contains(&before.network_id));
-        let room = MAX_MEMBERS.saturating_sub(entry.members.len());
+        let free = MAX_MEMBERS.saturating_sub(entry.members.len());
         entry.members.extend(
             members
                 .map(|peer| peer.machine.to_string())
                 .filter(|id| !before.members.contains(id))
-                .take(room),
+                .take(free),
         );
         if percent(&state.borrow_and_update()) == 100 {
             entry.percent = 100;

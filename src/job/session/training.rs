@@ -148,7 +148,7 @@ impl<F: Frontend> Session<F> {
         self.runtime.spawn(keep_recording(
             self.env.clone(),
             entry.clone(),
-            self.network.machine.id(),
+            self.network.clone(),
             net.clone(),
             own_state.clone(),
         ));

@@ -116,6 +116,8 @@ pub(crate) struct Archive {
     books: Arc<Bookkeeper>,
     /// The latest first.
     models: Mutex<Vec<Archived>>,
+    /// The [room](Bookkeeper::room) for which the stores were last searched.
+    searched: Mutex<Vec<Hash>>,
     /// The latest runs that this machine has declined, by their ids on the network, and why.
     refusals: Mutex<Vec<(Hash, String)>>,
     /// The runs that this machine means to return to.
@@ -132,15 +134,30 @@ impl Archive {
                 Catalogue::of(env).amend(&entry, |entry| entry.awaited_until = Some(0));
             }
         }
-        let models = Mutex::new(
-            books.helped().iter().filter_map(|entry| Archived::from_stores(env, entry)).collect(),
-        );
-        Self {
+        let archive = Self {
             env: env.clone(),
             books,
-            models,
+            models: Mutex::default(),
+            searched: Mutex::default(),
             refusals: Mutex::default(),
             postponed: Mutex::default(),
+        };
+        archive.search_stores();
+        archive
+    }
+
+    /// A machine that had to type a new code learns only from a member that its earlier runs belong to this room.
+    fn search_stores(&self) {
+        let room = self.books.room();
+        if std::mem::replace(&mut *self.searched.lock(), room.clone()) == room {
+            return;
+        }
+
+        let mut models = self.models.lock();
+        for entry in self.books.helped() {
+            if !models.iter().any(|model| model.entry.is_same(&entry)) {
+                models.extend(Archived::from_stores(&self.env, &entry));
+            }
         }
     }
 
@@ -273,6 +290,7 @@ impl BlobSource for Archive {
         }
 
         self.books.sync();
+        self.search_stores();
         if let Some(why) = self.refusal(file.hash) {
             return Some(why);
         }

@@ -30,13 +30,20 @@ const INTERVALS_PER_CLEANING: u32 = 10;
 /// their own, and are always followed.
 const MAX_FOLLOWED: usize = 12;
 
+/// What the followed runs were last worked out from.
+#[derive(Debug, PartialEq, Eq)]
+struct Synced {
+    catalogue: Option<SystemTime>,
+    requests: u64,
+    room: Vec<Hash>,
+}
+
 #[derive(Debug)]
 pub(crate) struct Bookkeeper {
     env: Env,
     network: Config,
     catalogue: Catalogue,
-    /// The catalogue's last change and the revision of the requests, when they were last in step.
-    synced: Mutex<Option<(Option<SystemTime>, u64)>>,
+    synced: Mutex<Option<Synced>>,
     followed: Mutex<Arc<Index>>,
     is_helper: bool,
     leftovers: Mutex<Leftovers>,
@@ -147,12 +154,22 @@ impl Bookkeeper {
         self.leftovers.lock().erase(&self.env, &self.catalogue.read(), occasion, now_ms());
     }
 
+    /// Stands for the room's code and its former ones, as of the last [`Bookkeeper::sync`].
+    pub(super) fn room(&self) -> Vec<Hash> {
+        self.synced.lock().as_ref().map(|synced| synced.room.clone()).unwrap_or_default()
+    }
+
     pub(crate) fn sync(&self) {
         let mut synced = self.synced.lock();
-        let state = (self.catalogue.changed(), self.env.requests().revision());
-        if synced.replace(state) == Some(state) {
+        let state = Some(Synced {
+            catalogue: self.catalogue.changed(),
+            requests: self.env.requests().revision(),
+            room: self.network.room.marks(),
+        });
+        if *synced == state {
             return;
         }
+        *synced = state;
 
         let mut followed = self.catalogue.read();
         let access = self.network.access_digests();
