@@ -55,7 +55,6 @@
 pub mod app;
 pub mod backbone;
 pub mod cache;
-mod compat;
 mod env;
 pub mod events;
 #[cfg(any(test, fuzzing))]
@@ -74,16 +73,6 @@ pub mod train;
 
 pub use blake3;
 pub use bytes;
-#[expect(deprecated, reason = "the old names stay public")]
-pub use compat::deprecated::{
-    bench, checkpoint, diverged, export, features, pool, schedule, sequential, sim,
-};
-#[cfg(feature = "cli")]
-#[expect(deprecated, reason = "the old names stay public")]
-pub use compat::deprecated::{cli, commands, dashboard, view};
-#[cfg(feature = "net")]
-#[expect(deprecated, reason = "the old names stay public")]
-pub use compat::deprecated::{config, sharing};
 pub use events::Event;
 pub use ffp2p_data as data;
 use ffp2p_data::text;

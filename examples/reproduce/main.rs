@@ -24,7 +24,7 @@ use ffp2p::{
     ff::Inline,
     model::{Model, other_correct},
     spec::Run,
-    train::{config::SpecArgs, schedule::Schedule, sequential::Sequential},
+    train::{config::SpecFlags, schedule::Schedule, sequential::Sequential},
 };
 use peers::Federation;
 use results::{Line, Results};
@@ -71,7 +71,7 @@ pub(crate) struct Experiment {
     /// The number of seeds, from 1.
     pub(crate) seeds: u64,
     /// Its spec, data and seed aside.
-    pub(crate) spec: SpecArgs,
+    pub(crate) spec: SpecFlags,
     /// The split of the data in a federated run.
     pub(crate) federation: Option<Federation>,
     /// The paper's figures, in words.
@@ -138,8 +138,9 @@ fn train_seeds(
         if results.find(&experiment.group, &experiment.name, seed, &experiment.flags()).is_some() {
             continue;
         }
-        let spec =
-            SpecArgs { data: Some(set.to_owned()), seed: Some(seed), ..experiment.spec.clone() };
+        let mut spec = experiment.spec.clone();
+        spec.data = Some(set.to_owned());
+        spec.seed = Some(seed);
         let run = spec.check()?;
         eprintln!("{}, seed {seed}: {} epochs", experiment.name, run.spec.epochs);
         let line = train(experiment, seed, &run)?;

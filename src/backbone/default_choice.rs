@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     error::FeaturesError,
-    names::{Fallback, default_weights, resolve},
+    names::{default_weights, resolve},
 };
 use crate::{
     cache::files::read_at_most,
@@ -102,8 +102,6 @@ pub(crate) fn pixel_causes(
     causes_in_settings(settings, reading).into_iter().chain(in_images).collect()
 }
 
-/// The limit of version 0.6.
-const MAX_SIGLIP_PHOTOS: u32 = 2000;
 /// On smaller pictures it is no better than the usual pair.
 ///
 /// On the small pictures of CIFAR-10 and EuroSAT, SigLIP loses 2 points on average.
@@ -165,14 +163,20 @@ pub(crate) fn stronger_default(
     images: &Data,
 ) -> Option<BackboneId> {
     let Source::Folder { path } = source else { return None };
-    let photos = images.shape().train.saturating_add(images.shape().test);
-    let suits = allows_siglip(settings, photos) && images.usual_side() >= MIN_SIGLIP_SIDE;
+    let suits = allows_siglip(settings) && images.usual_side() >= MIN_SIGLIP_SIDE;
     (suits && NetworkChoice::for_folder(path) == NetworkChoice::Accurate).then(siglip)
 }
 
-fn allows_siglip(settings: &SpecBuilder, photos: u32) -> bool {
-    let defaults = settings.resolved_defaults().photos;
-    defaults.siglip && (defaults.siglip_for_large_sets || photos <= MAX_SIGLIP_PHOTOS)
+/// A typed resolution, and layers that begin with its features, are meant for the usual pair.
+fn allows_siglip(settings: &SpecBuilder) -> bool {
+    let reads_pair = settings
+        .layers
+        .as_ref()
+        .is_some_and(|layers| layers.map(0).values() == default_feature_count());
+    settings.features.is_none()
+        && settings.resolution.is_none()
+        && !reads_pair
+        && !settings.is_federated()
 }
 
 /// DINOv2 does better on ten patches a side than on fewer, even if the photos have to be enlarged.
@@ -212,22 +216,19 @@ pub(crate) fn backbone_for(
     asked: Option<&Features>,
     settings: &SpecBuilder,
     images: &Data,
-    fallback: Fallback,
 ) -> Result<Option<BackboneId>, FeaturesError> {
     // Layers that read the features of an earlier version mean those, and by default its weights.
     let inputs = settings.layers.as_ref().map(|layers| layers.map(0).values());
     if inputs == Some(Pretrained::DEFAULT.last_stage_features()) {
         return match asked.filter(|asked| **asked != Features::Resnet18) {
-            Some(asked) => resolve(env, asked, fallback),
+            Some(asked) => resolve(env, asked),
             None => Ok(Some(BackboneId::resnet18())),
         };
     }
     let implied = (inputs == Some(Pretrained::DEFAULT.features())).then_some(&Features::Resnet18);
     let weights = match asked.or(implied) {
-        Some(asked) => resolve(env, asked, fallback)?,
-        // Typed layers would not fit the features of a stand-in.
-        None if inputs.is_some() => Some(default_weights(env, Fallback::Refused)),
-        None => Some(default_weights(env, fallback)),
+        Some(asked) => resolve(env, asked)?,
+        None => Some(default_weights()),
     };
     Ok(weights.map(|weights| framed(&weights, settings, images)))
 }
@@ -238,7 +239,8 @@ pub(crate) fn framed(weights: &BackboneId, settings: &SpecBuilder, images: &Data
     let of_files = if settings.is_federated() { PHOTO_SIDE } else { images.usual_side() };
     let id =
         with_sides(weights, of_files, settings.resolution).squeezed(squeezes(settings, images));
-    let is_jpeg = settings.jpeg_features().unwrap_or_else(|| suits_jpeg(images, id.frame().side()));
+    let is_jpeg = !settings.is_federated()
+        && settings.jpeg_photos.unwrap_or_else(|| suits_jpeg(images, id.frame().side()));
     id.with_jpeg(is_jpeg)
 }
 
@@ -256,8 +258,7 @@ pub(crate) fn likely_frames(
         return vec![Frame::TIMM];
     }
     let of_files = if settings.is_federated() { PHOTO_SIDE } else { photos.usual_side };
-    let stronger =
-        (allows_siglip(settings, photos.photos) && of_files >= MIN_SIGLIP_SIDE).then(siglip);
+    let stronger = (allows_siglip(settings) && of_files >= MIN_SIGLIP_SIDE).then(siglip);
     [weights]
         .into_iter()
         .chain(&stronger)

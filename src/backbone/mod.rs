@@ -56,8 +56,7 @@ pub(crate) use extraction::{
 pub(crate) use hub_file::{HubFile, blob_of, compact_blob, initial_weights};
 pub(crate) use loaded_networks::feature_threads;
 pub(crate) use names::{
-    Fallback, default_weights, known_networks, named_networks, resnet_weights, resolve,
-    resolve_for_text, unpinned_names,
+    default_weights, known_networks, named_networks, resolve, resolve_for_text, unpinned_names,
 };
 pub(crate) use reduction::{PhotoStorage, reduce};
 pub(crate) use text::{

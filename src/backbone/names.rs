@@ -5,10 +5,8 @@ use std::path::Path;
 use ffp2p_proto::Hash;
 
 use super::{
-    encoders::quantized_file::pinned,
-    error::FeaturesError,
-    hub_file::weights_with_hash,
-    weights::{cached_file, import, missing_networks},
+    encoders::quantized_file::pinned, error::FeaturesError, hub_file::weights_with_hash,
+    weights::import,
 };
 use crate::{
     cache::models,
@@ -17,21 +15,10 @@ use crate::{
     spec::{Features, HubName, named_weights, text_description},
 };
 
-/// Whether the default of an earlier version may stand in for today's, if only that one is in the cache.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fallback {
-    Allowed,
-    Refused,
-}
-
 /// The weights that `--features` names.
-pub(crate) fn resolve(
-    env: &Env,
-    features: &Features,
-    fallback: Fallback,
-) -> Result<Option<BackboneId>, FeaturesError> {
+pub(crate) fn resolve(env: &Env, features: &Features) -> Result<Option<BackboneId>, FeaturesError> {
     if *features == Features::Resnet18 {
-        return Ok(Some(resnet_weights(env, fallback)));
+        return Ok(Some(BackboneId::torchvision()));
     }
     let networks = named_networks(env, features)?;
     if networks.iter().any(|network| text_description(network).is_some()) {
@@ -93,7 +80,7 @@ pub(crate) fn unpinned_names(env: &Env, features: &Features) -> Vec<HubName> {
 
 /// The networks of these features that are known without a download.
 pub(crate) fn known_networks(env: &Env, features: &Features) -> Vec<BackboneId> {
-    match resolve(env, features, Fallback::Refused) {
+    match resolve(env, features) {
         Ok(weights) => weights.into_iter().collect(),
         Err(_) => parts(features).into_iter().flat_map(|path| resolve_one(env, path)).collect(),
     }
@@ -115,23 +102,10 @@ fn resolve_one(env: &Env, path: &Path) -> Result<BackboneId, FeaturesError> {
     import(env, cached.as_deref().unwrap_or(path))
 }
 
-/// The weights that `--features resnet18` means.
-pub(crate) fn resnet_weights(env: &Env, fallback: Fallback) -> BackboneId {
-    best_at_hand(env, BackboneId::torchvision(), fallback)
-}
-
 /// The weights that give photos their features.
-pub(crate) fn default_weights(env: &Env, fallback: Fallback) -> BackboneId {
+pub(crate) fn default_weights() -> BackboneId {
     let best = named_weights(&Features::for_photos().to_string());
-    best_at_hand(env, best.expect("the default networks are published"), fallback)
-}
-
-fn best_at_hand(env: &Env, best: BackboneId, fallback: Fallback) -> BackboneId {
-    if fallback == Fallback::Refused || missing_networks(env, &best).is_empty() {
-        return best;
-    }
-    let earlier = [BackboneId::torchvision(), BackboneId::resnet18()];
-    earlier.into_iter().find(|weights| cached_file(env, weights).is_some()).unwrap_or(best)
+    best.expect("the default networks are published")
 }
 
 #[cfg(test)]
@@ -148,17 +122,11 @@ mod tests {
             ("resnet18-i8+dinov2", 4032),
         ] {
             let asked = Features::from(name.to_owned());
-            let id = resolve(Env::process(), &asked, Fallback::Refused)
-                .unwrap()
-                .unwrap()
-                .with_stages(224);
+            let id = resolve(Env::process(), &asked).unwrap().unwrap().with_stages(224);
             assert_eq!((Features::of(&id), feature_count(&id)), (asked, features));
         }
         for wrong in ["dinov2+", "+dinov2", "dinov2+none", "dinov2+dinov2+dinov2"] {
-            assert!(
-                resolve(Env::process(), &wrong.to_owned().into(), Fallback::Refused).is_err(),
-                "{wrong}"
-            );
+            assert!(resolve(Env::process(), &wrong.to_owned().into()).is_err(), "{wrong}");
         }
     }
 }

@@ -22,18 +22,12 @@ pub(crate) enum PhotoStorage {
 impl PhotoStorage {
     /// For a new run that tunes on these images at this side.
     pub(crate) fn choose(settings: &SpecBuilder, images: &Data, side: usize) -> Self {
-        let defaults = settings.resolved_defaults().photos;
         if settings.is_federated() {
             Self::Pixels
-        } else if settings
-            .jpeg_photos
-            .unwrap_or_else(|| defaults.jpeg_photos && suits_jpeg(images, side))
-        {
+        } else if settings.jpeg_photos.unwrap_or_else(|| suits_jpeg(images, side)) {
             Self::Jpeg
-        } else if settings.compact_photos.unwrap_or(defaults.compact_photos) {
-            Self::Compact
         } else {
-            Self::Pixels
+            Self::Compact
         }
     }
 

@@ -3,6 +3,7 @@
 //! Rule: the commands, the page and programs all start their runs here, so equal settings give one model.
 
 mod alone;
+mod earlier_sweeps;
 #[cfg(feature = "cli")]
 mod kept_comparison;
 mod networks;

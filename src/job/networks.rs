@@ -2,9 +2,9 @@
 
 use crate::{
     backbone::{
-        Fallback, FeaturesError, check_memory, default_weights,
+        FeaturesError, check_memory,
         download::{FetchError, notes::caveat},
-        manual_downloads, require_files, resnet_weights, resolve, unpinned_names,
+        manual_downloads, require_files, resolve, unpinned_names,
     },
     data::BackboneId,
     env::Env,
@@ -67,39 +67,25 @@ impl<'a> NetworkFetcher<'a> {
         Ok(())
     }
 
-    /// For a preparation that has ended without the network `id`. Succeeds, and tells the user, if that of an earlier
-    /// version may stand in.
-    pub(super) fn check_stand_in(
+    /// Why a preparation has ended without the network `id`, and what the user can do.
+    pub(super) fn missing(
         &self,
         id: BackboneId,
         advice: String,
         sink: &mut dyn EventSink,
-    ) -> Result<(), JoinError> {
+    ) -> JoinError {
         let Some(why) = &self.failure else {
-            return Err(SpecArgsError::Features(FeaturesError::Missing { id, advice }).into());
+            return SpecArgsError::Features(FeaturesError::Missing { id, advice }).into();
         };
         if text_description(&id).is_some()
             && let Err(FeaturesError::Missing { advice, .. }) = require_files(self.env, &id)
         {
-            return Err(JoinError::NoBackbone { why: why.to_string(), advice });
+            return JoinError::NoBackbone { why: why.to_string(), advice };
         }
 
-        let has_stand_in = |weights: fn(&Env, Fallback) -> BackboneId| {
-            id == weights(self.env, Fallback::Refused) && id != weights(self.env, Fallback::Allowed)
-        };
-        let may_stand_in = has_stand_in(resnet_weights)
-            || (self.config.settings.features.is_none() && has_stand_in(default_weights));
-        if self.config.init.is_some() || !may_stand_in {
-            sink.on_event(&Event::MissingWeights { files: manual_downloads(self.env, &id) });
-            let advice = format!("{advice}, or train on pixels with --features none");
-            return Err(JoinError::NoBackbone { why: why.to_string(), advice });
-        }
-
-        let message = format!(
-            "using the pretrained network of an earlier version: a better one is not on this machine, and {why}; {advice}"
-        );
-        note(sink, message);
-        Ok(())
+        sink.on_event(&Event::MissingWeights { files: manual_downloads(self.env, &id) });
+        let advice = format!("{advice}, or train on pixels with --features none");
+        JoinError::NoBackbone { why: why.to_string(), advice }
     }
 
     /// Gets a network for the run, unless an earlier attempt has failed.
@@ -162,8 +148,7 @@ impl Networks for NetworkFetcher<'_> {
         }
 
         let unavailable = |error: FeaturesError| FetchError::Unavailable(error.to_string());
-        let Some(weights) = resolve(self.env, features, Fallback::Refused).map_err(unavailable)?
-        else {
+        let Some(weights) = resolve(self.env, features).map_err(unavailable)? else {
             return Ok(());
         };
         check_memory(self.env, &weights).map_err(unavailable)?;

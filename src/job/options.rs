@@ -167,11 +167,11 @@ impl Job {
     }
 
     /// Whether other machines help a node with the features.
-    pub(crate) fn shares_features(&self, env: &Env) -> bool {
+    pub(crate) fn shares_features(&self) -> bool {
         match self.config.settings.tune {
             _ if self.config.has_table() => self.shares_texts,
             // Tuning shares its photos anyway. Nodes of `up` all have the files.
-            Some(true) => self.config.makes_quick_model_first(env) && self.chosen.is_none(),
+            Some(true) => self.config.makes_quick_model_first() && self.chosen.is_none(),
             Some(false) | None => self.shares_photos,
         }
     }

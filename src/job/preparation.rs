@@ -228,7 +228,7 @@ impl Job {
         sink: &mut dyn EventSink,
     ) -> Option<Arc<PhotoOwner>> {
         let Mode::Node(network) = mode else { return None };
-        if !self.shares_features(env) {
+        if !self.shares_features() {
             return None;
         }
         Some(Arc::new(invite_helpers(

@@ -1,10 +1,10 @@
-//! Finds the run that a job's settings describe: within its time, with the best networks that can be had, or as it was begun.
+//! Finds the run that a job's settings describe: within its time, or as it was begun.
 
 use std::path::Path;
 
 use super::{networks::NetworkFetcher, unfinished::UnfinishedRuns};
 use crate::{
-    backbone::{Fallback, FeaturesError},
+    backbone::FeaturesError,
     env::Env,
     events::{EventSink, notes::DataNotes},
     node::{JoinError, joining::backbone::NetworkSource},
@@ -36,7 +36,7 @@ pub(super) fn prepare_run(
     let notes = DataNotes::default();
     if config.names_new_network(env) && config.init.is_none() {
         // The stages cannot begin before its download.
-        let request = Request::new(&config, Fallback::Refused).map_err(SpecArgsError::Data)?;
+        let request = Request::new(&config).map_err(SpecArgsError::Data)?;
         read_and_show(&request, &mut Compute::new(env, &request, sink).with_notes(Some(&notes)))?;
     }
     if let Some(budget) = budget {
@@ -62,7 +62,7 @@ fn fit_to_budget(
         networks.get_named(sink)?;
     }
 
-    let request = Request::new(config, Fallback::Refused)?;
+    let request = Request::new(config)?;
     let mut work = Compute::new(env, &request, sink)
         .with_help(&mut networks, source.team)
         .with_notes(Some(notes));
@@ -89,7 +89,7 @@ fn resume_or_prepare(
     }
 }
 
-/// Prepares a new run. It falls back to the weights of an earlier version only after the default ones could not be had.
+/// Prepares a new run, and fetches the pretrained networks that it needs.
 pub(crate) fn prepare_with_best_weights(
     env: &Env,
     config: &RunConfig,
@@ -100,17 +100,15 @@ pub(crate) fn prepare_with_best_weights(
     let mut networks = NetworkFetcher::for_run(env, config, source);
     networks.get_named(sink)?;
 
-    let attempt = |fallback, networks: &mut NetworkFetcher<'_>, sink: &mut dyn EventSink| {
-        let request = Request::new(config, fallback)?;
-        let mut work =
-            Compute::new(env, &request, sink).with_help(networks, source.team).with_notes(notes);
-        prepare(&request, &mut work)
-    };
-    match attempt(Fallback::Refused, &mut networks, sink) {
+    let request = Request::new(config).map_err(SpecArgsError::Data)?;
+    let mut work =
+        Compute::new(env, &request, sink).with_help(&mut networks, source.team).with_notes(notes);
+    let prepared = prepare(&request, &mut work);
+    drop(work);
+    match prepared {
         Err(SpecArgsError::Features(FeaturesError::Missing { id, advice })) => {
-            networks.check_stand_in(id, advice, sink)?;
-            Ok(attempt(Fallback::Allowed, &mut networks, sink)?)
+            Err(networks.missing(id, advice, sink))
         }
-        best => Ok(best?),
+        prepared => Ok(prepared?),
     }
 }

@@ -72,7 +72,7 @@ impl Job {
         }
 
         if let Some(text) = exposure_note(&run.spec)
-            && !self.shares_features(env)
+            && !self.shares_features()
         {
             note(&mut sink, text);
         }

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, thread::sleep, time::Duration};
 use ffp2p_net::Machine;
 use ffp2p_proto::{BlobRef, Hash, sweep::MAX_RUNS};
 
+use super::earlier_sweeps::EarlierSweeps;
 use super::{
     JobError,
     options::Job,
@@ -13,7 +14,6 @@ use super::{
 use crate::{
     backbone::blob_of,
     cache::models::{keep_in_memory, keep_model, kept_model},
-    compat::earlier_sweeps::EarlierSweeps,
     env::{Cancelled, Env},
     events::{
         Comparison, Event, EventSink, Note,

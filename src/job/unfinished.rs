@@ -48,7 +48,7 @@ pub(super) struct UnfinishedRuns<'a> {
 enum Samples {
     InFiles(Data),
     InCache(Data),
-    /// The files give the same samples, but other pixels or numbers.
+    /// The files give the same samples, but in another order, or with other pixels or numbers.
     ReadAnew(Data),
     /// The files are the same, but give other samples. With the reason, if they are refused.
     Lost(Option<String>),
@@ -129,7 +129,7 @@ impl<'a> UnfinishedRuns<'a> {
             }
             Samples::ReadAnew(data) => (
                 self.moved_to(&mut work, spec, data)?,
-                Some("on the same samples, as this version decodes them"),
+                Some("on the same samples, as this version reads them"),
             ),
             Samples::Lost(reason) => return Err(self.cannot_resume(spec, reason)),
             Samples::None => return Ok(None),
@@ -155,16 +155,19 @@ impl<'a> UnfinishedRuns<'a> {
             Ok(Some(data)) if spec.names_data(&data) => return Ok(Samples::InFiles(data)),
             read => read,
         };
-        if !self.is_chosen && !self.has_same_files(spec) {
-            return Ok(Samples::None);
-        }
-        if let Some(data) = local_data(self.env, &spec.data)? {
+        let has_same_files = self.is_chosen || self.has_same_files(spec);
+        if has_same_files && let Some(data) = local_data(self.env, &spec.data)? {
             return Ok(Samples::InCache(data));
         }
 
+        // The files of an earlier version's run may have been copied since, which changes their times.
+        let may_be_same = has_same_files || self.origins_of(spec).any(Origin::is_of_other_version);
         Ok(match read {
             _ if self.is_chosen => Samples::None,
-            Ok(Some(data)) if self.has_trained_on(spec, &data) => Samples::ReadAnew(data),
+            Ok(Some(data)) if may_be_same && self.has_trained_on(spec, &data) => {
+                Samples::ReadAnew(data)
+            }
+            _ if !has_same_files => Samples::None,
             Ok(_) => Samples::Lost(None),
             Err(error @ FeaturesError::Data(_)) => Samples::Lost(Some(error.to_string())),
             Err(error) => return Err(error.into()),

@@ -80,7 +80,7 @@ pub enum ModelError {
     NoQuickModel,
     /// The quick model of a tuning cannot be fitted on this machine.
     #[error(
-        "the quick model could not be fitted here; free some memory and join again, or begin the run with --late-fit false"
+        "the quick model could not be fitted here; free some memory and join again, or begin the run with --compare false"
     )]
     QuickFit,
     /// A run cannot begin with the file's model, whose layers differ.

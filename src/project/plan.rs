@@ -18,15 +18,15 @@ use super::{
 };
 use crate::{
     backbone::{
-        Backbone, Fallback, FeaturesError, MIN_PHOTO_SIDE, MIN_SIGLIP_SIDE, NetworkChoice,
+        Backbone, FeaturesError, MIN_PHOTO_SIDE, MIN_SIGLIP_SIDE, NetworkChoice,
         default_text_encoder, default_weights, encoding_seconds, missing_networks,
         pooled::{Pooled, is_features},
-        resnet_weights, sized,
+        sized,
     },
     data::{BackboneId, PHOTO_SIDE, Tones, photo, shorter_side},
     env::Env,
     model::Model,
-    spec::{Features, Spec, siglip},
+    spec::{Features, siglip},
     system::pool::Pool,
     text::shown,
     train::{
@@ -67,15 +67,6 @@ impl NetworkChoice {
     }
 }
 
-/// An explicit `--features` never falls back, so ask for the ResNet if only that is cached.
-fn features_at_hand(env: &Env) -> Features {
-    if default_weights(env, Fallback::Allowed) == default_weights(env, Fallback::Refused) {
-        Features::for_photos()
-    } else {
-        Features::from("resnet18".to_owned())
-    }
-}
-
 impl Project {
     /// The seconds that training will take.
     ///
@@ -96,11 +87,8 @@ impl Project {
             && tuned.spec.form.is_fine_tuning()
         {
             let photos = self.photo_count();
-            let weights = tuned
-                .spec
-                .frozen_weights()
-                .cloned()
-                .unwrap_or_else(|| resnet_weights(env, Fallback::Allowed));
+            let weights =
+                tuned.spec.frozen_weights().cloned().unwrap_or_else(BackboneId::torchvision);
             let timed = weights.clone().with_side(tuned.spec.form.height);
             if let Some(seconds) = tuning_seconds(env, &weights, &timed, photos, self.photo_side()?)
             {
@@ -135,7 +123,7 @@ impl Project {
             return None;
         }
         let table = self.read_table().ok()?;
-        let encoder = default_text_encoder(table.texts()?, &Spec::builder());
+        let encoder = default_text_encoder(table.texts()?);
         let seconds = encoding_seconds(table.texts()?, &encoder);
         Some((encoder, seconds))
     }
@@ -162,23 +150,17 @@ impl Project {
     }
 
     /// The weights for the next training: the project's own, or else the chosen ones.
-    pub(crate) fn next_weights(&self, fallback: Fallback) -> BackboneId {
-        if let Some(own) = self.own_weights() {
-            return own;
-        }
-
-        let env = Env::process();
-        if self.network() == Some(NetworkChoice::Accurate)
-            && (fallback == Fallback::Refused || missing_networks(env, &siglip()).is_empty())
-        {
-            return siglip();
-        }
-        default_weights(env, fallback)
+    pub(crate) fn next_weights(&self) -> BackboneId {
+        let is_accurate = self.network() == Some(NetworkChoice::Accurate);
+        self.own_weights().unwrap_or_else(|| if is_accurate { siglip() } else { default_weights() })
     }
 
-    /// The weights for the next training, without a download if possible.
+    /// The weights for the next training, with the fast network in place of an accurate one that is not here.
     pub(crate) fn weights(&self) -> BackboneId {
-        self.next_weights(Fallback::Allowed)
+        let next = self.next_weights();
+        let is_missing =
+            self.own_weights().is_none() && !missing_networks(Env::process(), &next).is_empty();
+        if is_missing { default_weights() } else { next }
     }
 
     /// Roughly the number of photos that it trains on.
@@ -230,7 +212,7 @@ impl Project {
         let id = match Pooled::find(&self.source()) {
             Some(pooled) => pooled.backbone().clone(),
             None if !self.needs_backbone() => return Ok(None),
-            None => sized(&self.next_weights(Fallback::Refused), side, self.photo_count()),
+            None => sized(&self.next_weights(), side, self.photo_count()),
         };
 
         let began = Instant::now();
@@ -354,7 +336,7 @@ impl Project {
                 Some(Features::of(&siglip()))
             }
             Inputs::Features => {
-                given.settings.features.take().or_else(|| Some(features_at_hand(Env::process())))
+                given.settings.features.take().or_else(|| Some(Features::for_photos()))
             }
         };
     }

@@ -40,26 +40,11 @@ impl Classifier {
     }
 }
 
-/// A version of ffp2p whose defaults a run can take.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum DefaultsVersion {
-    /// Version 0.6.
-    #[serde(rename = "0.6")]
-    V06,
-    /// Version 0.7.
-    #[serde(rename = "0.7")]
-    V07,
-    /// Version 0.8.
-    #[default]
-    #[serde(rename = "0.8")]
-    V08,
-}
-
 /// A preset of settings for a kind of data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Recipe {
+#[non_exhaustive]
+pub enum Preset {
     /// Photographs: convolutions.
     Images,
     /// The plain defaults, which suit handwritten digits.
@@ -67,32 +52,8 @@ pub enum Recipe {
     Digits,
     /// Rows of numbers; the default for tables.
     Tables,
-}
-
-/// The successor of [`Recipe`], which can grow.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum Preset {
-    /// As [`Recipe::Images`].
-    Images,
-    /// As [`Recipe::Digits`].
-    #[serde(alias = "none")]
-    Digits,
-    /// As [`Recipe::Tables`].
-    Tables,
     /// The experiment of Aktemur et al. 2024 on MNIST, for four machines.
     Paper,
-}
-
-impl From<Recipe> for Preset {
-    fn from(recipe: Recipe) -> Self {
-        match recipe {
-            Recipe::Images => Self::Images,
-            Recipe::Digits => Self::Digits,
-            Recipe::Tables => Self::Tables,
-        }
-    }
 }
 
 /// The pretrained network whose outputs a run trains on.

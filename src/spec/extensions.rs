@@ -250,10 +250,6 @@ impl Spec {
         self.extensions().split.as_deref()
     }
 
-    pub(crate) fn decodes_fast(&self) -> bool {
-        self.extensions().fast_decode
-    }
-
     /// The plan that splits its files again.
     pub(crate) fn split_plan(&self) -> SplitPlan {
         self.split_record().map_or(SplitPlan::UNRECORDED, SplitRecord::plan)

@@ -99,7 +99,7 @@ mod tests {
     use crate::{
         data::Source,
         ff::{Architecture, Encoding, Objective},
-        spec::{Recipe, Run},
+        spec::{Preset, Run},
     };
 
     fn table(columns: usize) -> Data {
@@ -127,7 +127,7 @@ mod tests {
         for (settings, data, blamed) in [
             (layers("784,8").norm(Norm::Batch).batch_size(1), &digits, "batch_size"),
             (layers("1x28x28,4c3,8").batch_size(1), &digits, "batch_size"),
-            (plain().recipe(Recipe::Images).batch_size(1), &digits, "batch_size"),
+            (plain().recipe(Preset::Images).batch_size(1), &digits, "batch_size"),
             (
                 plain().classifier(Classifier::Goodness).label_strength(0.0),
                 &digits,
@@ -144,7 +144,7 @@ mod tests {
             let opened = Spec::from_canonical(&stored.canonical()).unwrap();
             assert_eq!(Run::of(opened, data.clone()).unwrap().spec, stored);
         }
-        for settings in [plain().shift(1), plain().cutout(2), plain().recipe(Recipe::Images)] {
+        for settings in [plain().shift(1), plain().cutout(2), plain().recipe(Preset::Images)] {
             assert_eq!(settings.build(&wide).unwrap_err().problem, Problem::Rows);
         }
         for (settings, data) in [

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     cache::owned_files::{self, OwnedFiles},
-    spec::{ForeignSpecError, MAX_SPEC_BYTES, Spec},
+    spec::{ForeignSpecError, MAX_SPEC_BYTES, Spec, migrate_flags},
     text::shown,
 };
 
@@ -54,7 +54,9 @@ impl Origin {
                 spec,
                 store: store.to_owned(),
                 version: text(&run.join(VERSION)),
-                flags: flags.and_then(|flags| serde_json::from_slice(&flags).ok()),
+                flags: flags
+                    .and_then(|flags| serde_json::from_slice::<Vec<String>>(&flags).ok())
+                    .map(|flags| migrate_flags(&flags)),
                 begun: written(VERSION),
                 opened: written("spec.json"),
             }

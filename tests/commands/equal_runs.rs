@@ -5,7 +5,7 @@
 use std::{env, fs, path::Path, process::Command};
 
 use clap::Parser;
-use ffp2p::{Event, Job, config::SpecFlags};
+use ffp2p::{Event, Job, train::config::SpecFlags};
 use serde_json::Value;
 use tempfile::TempDir;
 

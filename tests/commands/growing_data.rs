@@ -2,10 +2,19 @@
 
 use std::{fs, ops::Range};
 
-use ffp2p::{data::Data, ff::Inline, model::Model};
+use ffp2p::{
+    Event, Spec,
+    data::{Data, Hints, Reading, Source, SplitPlan},
+    ff::Inline,
+    model::Model,
+    train::{TrainOptions, train},
+};
 use tempfile::TempDir;
 
-use crate::support::{Outcome, events, ffp2p, said};
+use crate::{
+    library::jobs::in_own_home,
+    support::{Outcome, events, ffp2p, said},
+};
 
 pub(super) const TOO_HIGH: &str = "too high";
 
@@ -41,6 +50,16 @@ impl Files {
         (last.map(|event| event["samples"].as_u64().unwrap()), out + &err)
     }
 
+    /// Saves a model of `t.csv` as `old`, without a record of its split. Call it within `in_own_home`, whose cache records the samples.
+    fn train_without_record(&self) {
+        let source = Source::Csv { path: self.0.path().join("t.csv"), label: None };
+        let hints = Hints { split: SplitPlan::UNRECORDED, ..Hints::default() };
+        let data = source.read_with(&Reading::default(), &hints, &mut |_, _| {}).unwrap();
+        let run = Spec::builder().epochs(1).check(data).unwrap();
+        let model = train(&run, TrainOptions::default(), &mut |_: &Event| ()).unwrap();
+        model.save(&self.0.path().join("old")).unwrap();
+    }
+
     pub(super) fn train(&self, machine: &str, flags: &str) -> (Option<u64>, String) {
         self.scored(machine, &format!("train --epochs 1 {flags}"))
     }
@@ -67,23 +86,26 @@ fn a_continued_model_avoids_the_training_rows_of_all_models_before_it() {
 
 #[test]
 fn a_model_without_a_record_gets_a_true_score_or_a_warning() {
-    let files = Files::new();
-    files.table("t.csv", 0..300);
-    assert_eq!(files.train("one", "--data t.csv --split ranked --out old").0, Some(30));
-    let (tested, text) = files.train("two", "--data t.csv --init old");
-    assert!(tested == Some(30) && !text.contains(TOO_HIGH), "{text}");
-    files.table("t.csv", 0..304);
-    let (tested, text) = files.train("one", "--data t.csv --init old --out clean");
-    assert!(tested < Some(10) && !text.contains("no full record"), "{text}");
-    assert_eq!(files.scored("one", "eval clean --data t.csv").0, tested);
-    for line in [
-        "train --epochs 1 --data t.csv --init old --out next",
-        "train --epochs 1 --data t.csv --init next --out last",
-        "eval last --data t.csv",
-    ] {
-        let (_, text) = files.scored("three", line);
-        assert!(text.contains("may be too high"), "{line}: {text}");
-    }
+    in_own_home(|home| {
+        let files = Files::new();
+        files.table("t.csv", 0..300);
+        files.train_without_record();
+        let one = home.to_str().unwrap();
+        let (tested, text) = files.train("two", "--data t.csv --init old");
+        assert!(tested == Some(30) && !text.contains(TOO_HIGH), "{text}");
+        files.table("t.csv", 0..304);
+        let (tested, text) = files.train(one, "--data t.csv --init old --out clean");
+        assert!(tested < Some(10) && !text.contains("no full record"), "{text}");
+        assert_eq!(files.scored(one, "eval clean --data t.csv").0, tested);
+        for line in [
+            "train --epochs 1 --data t.csv --init old --out next",
+            "train --epochs 1 --data t.csv --init next --out last",
+            "eval last --data t.csv",
+        ] {
+            let (_, text) = files.scored("three", line);
+            assert!(text.contains("may be too high"), "{line}: {text}");
+        }
+    });
 }
 
 #[test]
@@ -129,15 +151,14 @@ fn without_a_test_share_everything_is_trained_on_and_nothing_is_scored() {
 
 #[test]
 fn a_program_scores_an_old_model_on_the_split_that_it_was_trained_with() {
-    let files = Files::new();
-    files.table("t.csv", 0..300);
-    files.train(
-        "one",
-        "--data t.csv --recipe none --layers 1,8 --objective softmax --split ranked --out old",
-    );
-    let model = Model::load(&files.0.path().join("old")).unwrap();
-    let data = Data::open(files.0.path().join("t.csv").to_str().unwrap()).unwrap();
-    assert_ne!(data.shape().test, 30);
-    assert_eq!(model.original_split(&data).unwrap().id(), model.spec.data);
-    assert_eq!(model.evaluate(&data, &Inline).unwrap().samples, 30);
+    in_own_home(|_| {
+        let files = Files::new();
+        files.table("t.csv", 0..300);
+        files.train_without_record();
+        let model = Model::load(&files.0.path().join("old")).unwrap();
+        let data = Data::open(files.0.path().join("t.csv").to_str().unwrap()).unwrap();
+        assert_ne!(data.shape().test, 30);
+        assert_eq!(model.original_split(&data).unwrap().id(), model.spec.data);
+        assert_eq!(model.evaluate(&data, &Inline).unwrap().samples, 30);
+    });
 }

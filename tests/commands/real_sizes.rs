@@ -122,8 +122,7 @@ fn too_little_memory_is_refused_in_words() {
     write_table(&temp.path().join("long.csv"), 800_000, 3);
     let caps = [70, 110, 160, 250];
     for (flag, caps) in [
-        // With that split, the table is read whole. Streamed, it fits the last cap.
-        ("--data=long.csv --split=ranked", &caps[..]),
+        // Streamed, the table fits the last cap.
         ("--data=long.csv", &caps[..3]),
         ("--layers=784,4000,4000", &caps[..]),
     ] {

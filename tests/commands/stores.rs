@@ -315,7 +315,7 @@ fn a_run_in_another_format_is_listed_with_its_version() {
 fn the_same_command_goes_on_when_a_default_has_changed() {
     let endless = ["train", "--json", "--data=digits:200+50", "--layers=784,8", "--epochs=90000"];
     let flags = r#"["--data","digits:200+50","--epochs","90000","--layers","784,8"]"#;
-    // As if --lr 0.02 had been a default: of another version, or of another build of this one.
+    // As if --lr 0.02 had been a default: of a version that recorded no flags, or of another build of this one.
     for change in [Some(("version", "0.1.9")), Some(("flags.json", flags)), None] {
         let store = tempfile::tempdir().unwrap();
         let run = |more: &[&str]| {
@@ -324,7 +324,9 @@ fn the_same_command_goes_on_when_a_default_has_changed() {
         };
         let first = run(&["--lr=0.02"]);
         if let Some((file, text)) = change {
-            fs::write(store.path().join("runs").join(&first).join(file), text).unwrap();
+            let folder = store.path().join("runs").join(&first);
+            fs::remove_file(folder.join("flags.json")).unwrap();
+            fs::write(folder.join(file), text).unwrap();
         }
         assert_ne!(run(&["--seed=2"]), first);
         assert_eq!(run(&[]) == first, change.is_some(), "{change:?}");

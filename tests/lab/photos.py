@@ -5,7 +5,7 @@ usage: photos.py PROGRAM SOURCES WORK [--sets NAME...] [--recipes NAME...] [--tr
 SOURCES has a folder for each set, with train/CLASS/ and test/CLASS/. docs/reference/RESULTS.md names their origins.
 WORK keeps samples, features, checkpoints and results, so an interrupted benchmark continues where it stopped.
 Several processes may share it, each with its own sets. Delete a folder in WORK/runs to measure that again.
-It fails if --tune is over 1.5 points below the default on a set, or below that of version 0.6 on average.
+It fails if --tune is over 1.5 points below the default on a set.
 """
 
 import argparse
@@ -55,7 +55,6 @@ RECIPES = {
     "fastest": Recipe("--features resnet18-i8"),
     "fast": Recipe("--features resnet18-i8+dinov2", after="fastest"),
     "default": Recipe(""),
-    "tune-0.6": Recipe("--tune --defaults 0.6", after="default"),
     "tune": Recipe("--tune", after="default"),
     "tune-long": Recipe("--tune --epochs {tripled}", after="default"),
 }
@@ -150,9 +149,6 @@ class Benchmark:
         for name, gain in self.gains_of_tuning(over="default").items():
             if gain < -MAX_LOSS:
                 raise SystemExit(f"--tune loses {-gain:.1f} points on {name}")
-        gains = self.gains_of_tuning(over="tune-0.6")
-        if len(gains) == len(SETS) and mean(gains.values()) < 0:
-            raise SystemExit("--tune is less accurate than with --defaults 0.6")
 
 
 def main() -> None:

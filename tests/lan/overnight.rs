@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::Value;
 
 use crate::{
-    nodes::ensemble::write_hard_photos,
+    nodes::ensemble::write_late_fit_photos,
     support::{events, machines::Machines, said, says},
 };
 
@@ -28,17 +28,11 @@ fn stays_awake(machines: &Machines, pc: usize) -> bool {
 fn a_locked_tuning_survives_the_restart_of_all_pcs() {
     let machines = Machines::on_this_host();
     let files = machines.folder("files");
-    write_hard_photos(&files, "parts", 1);
+    write_late_fit_photos(&files, "parts", 32);
     fs::write(files.join("secret"), "the night shift").unwrap();
     let flag = |name: &str, file: &str| format!("--{name}={}", files.join(file).display());
     let secret = &flag("secret", "secret")[..];
-    let job = [
-        &flag("data", "parts"),
-        &flag("features", "tiny"),
-        "--tune",
-        "--epochs=20",
-        "--late-fit=true",
-    ];
+    let job = [&flag("data", "parts"), &flag("features", "tiny"), "--tune", "--epochs=7"];
     let alone = events(&machines.local(ELSEWHERE, &[&["train", "--json"], &job[..]].concat()));
     let model = &alone.iter().rfind(|event| event["event"] == "done").unwrap()["model"];
     let boot = |pc: usize| machines.join(pc, &["--wait", secret]);
@@ -84,16 +78,14 @@ fn a_locked_tuning_survives_the_restart_of_all_pcs() {
 fn three_helpers_keep_the_photos_and_one_of_them_is_enough_for_the_others() {
     let machines = Machines::on_this_host();
     let files = machines.folder("files");
-    write_hard_photos(&files, "parts", 1);
+    write_late_fit_photos(&files, "parts", 96);
     let flag = |name: &str, file: &str| format!("--{name}={}", files.join(file).display());
     let job = [
         &flag("data", "parts")[..],
         &flag("features", "tiny"),
         "--tune",
         "--image-size=96",
-        "--compact-photos=false",
-        "--epochs=6",
-        "--late-fit=true",
+        "--epochs=2",
     ];
     let alone = events(&machines.local(9, &[&["train", "--json"], &job[..]].concat()));
     let model = &alone.iter().rfind(|event| event["event"] == "done").unwrap()["model"];

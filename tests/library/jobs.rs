@@ -147,9 +147,10 @@ fn jobs_have_their_own_caches_and_cancelling_the_features_of_one_leaves_the_othe
 #[test]
 fn a_job_that_was_cancelled_in_any_stage_still_gives_the_same_model() {
     in_own_home(|folder| {
-        write_many_photos(folder, 120);
+        // Enough for a late fit of the quick model.
+        write_many_photos(folder, 600);
         let network = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/encoders/tiny-vit");
-        let settings = Spec::builder().features(Features::File(network)).epochs(1).late_fit(true);
+        let settings = Spec::builder().features(Features::File(network)).epochs(1);
         let job = Job::new("pets").settings(settings).tune();
         let mut stages = Vec::new();
         let whole = job.clone().cache("other").in_memory().train(|event: &Event| {

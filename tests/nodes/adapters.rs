@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::{
     commands::features::{on, write_many_photos},
-    support::{Node, Outcome, events, grey_png, said, says},
+    support::{Node, Outcome, events, said, says},
 };
 
 pub(super) const SMALL: &str =
@@ -94,7 +94,7 @@ fn groups_give_the_same_bytes_in_each_placement_and_after_a_kill() {
 
 #[test]
 #[ignore = "long: run by .ci/run"]
-fn a_tuning_that_does_not_win_ends_with_the_quick_model_everywhere() {
+fn a_flawless_quick_model_is_not_tuned() {
     let folder = weights_and_photos();
     let folder = folder.path();
     let larger = folder.join("larger");
@@ -103,55 +103,6 @@ fn a_tuning_that_does_not_win_ends_with_the_quick_model_everywhere() {
         run(folder, "first", &format!("train {}", SMALL.replace(":pets", ":larger/pets")));
     assert!(hopeless.out.contains("--compare false tunes anyway"), "{}", hopeless.out);
     assert!(!last(&hopeless, "ready")["layers"].to_string().contains('g'));
-    // Half of the dogs become a class that no model can tell from the others.
-    fs::create_dir(folder.join("pets/wolf")).unwrap();
-    for name in (1..40).step_by(4).map(|number| format!("{number}.png")) {
-        fs::rename(folder.join("pets/dog").join(&name), folder.join("pets/wolf").join(name))
-            .unwrap();
-    }
-    let quick = run(
-        folder,
-        "first",
-        "train --json --data=folder:pets --features=net.safetensors --store=none --out=quick.safetensors",
-    );
-    let model = &last(&quick, "done")["model"];
-    let mut first = join(
-        folder,
-        "first",
-        &format!("{SMALL} --defaults=0.6 --epochs=1 --branches=2 --name=pets --store=store"),
-    );
-    assert_eq!(first.wait("eval")["softmax_accuracy"], last(&quick, "eval")["softmax_accuracy"]);
-    assert_eq!(first.wait("done")["model"], *model);
-
-    let second =
-        run(folder, "second", "join --json --no-mdns --run=pets --exit-when-done --store=none");
-    assert_eq!(last(&second, "done")["model"], *model);
-    assert!(second.out.contains("the result is the quick model"), "{}", second.out);
-    assert!(second.out.contains("the choice is open"), "{}", second.out);
-    last(&run(folder, "third", "export --json --no-mdns --out=fetched.safetensors"), "saved");
-    let tuned = last(
-        &run(folder, "third", "export --json --no-mdns --which=tuned --out=tuned"),
-        "saved",
-    )["model"]
-        .clone();
-    assert_ne!(tuned, *model);
-    for (which, expected) in [("best", model), ("quick", model), ("tuned", &tuned)] {
-        let while_in_use =
-            format!("export --json --store=store --now --which={which} --out=either");
-        assert_eq!(last(&run(folder, "fourth", &while_in_use), "saved")["model"], *expected);
-    }
-    last(&run(folder, "first", "verify --json tuned --data=folder:pets"), "done");
-    drop(first);
-    let from_store = "export --json --store=store --out=stored.safetensors";
-    last(&run(folder, "first", from_store), "saved");
-    let files = ["quick", "fetched", "stored"]
-        .map(|name| fs::read(folder.join(format!("{name}.safetensors"))).unwrap());
-    assert!(files[0] == files[1] && files[0] == files[2]);
-    assert_eq!(
-        last(&run(folder, "fourth", from_store), "saved")["model"],
-        *model,
-        "it needs no cache"
-    );
 }
 
 #[test]
@@ -181,28 +132,6 @@ fn a_helper_trains_on_the_photos_that_it_has_and_survives_the_death_of_their_own
     for node in [&mut owner, &mut helper] {
         assert_eq!(node.wait("done")["model"], alone["model"]);
     }
-}
-
-#[test]
-#[ignore = "long: run by .ci/run"]
-fn small_photos_give_the_same_weights_at_their_own_size() {
-    let folder = weights_and_photos();
-    let folder = folder.path();
-    let mut stream = Key::new(3, Purpose::Data).stream();
-    for number in 0..40 {
-        let file = format!("pets/{}/{number}.png", ["cat", "dog"][number % 2]);
-        fs::write(folder.join(file), grey_png(32, &[(); 1024].map(|()| stream.below(256) as u8)))
-            .unwrap();
-    }
-    let [compact, enlarged] = [true, false].map(|is_compact| {
-        run(
-            folder,
-            "first",
-            &format!("train {SMALL} --compare=false --epochs=2 --compact-photos={is_compact}"),
-        )
-    });
-    assert_ne!(last(&compact, "ready")["run"], last(&enlarged, "ready")["run"]);
-    assert_eq!(last(&compact, "done")["model"], last(&enlarged, "done")["model"]);
 }
 
 #[test]

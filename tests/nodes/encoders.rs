@@ -348,11 +348,14 @@ fn a_removed_tuning_leaves_only_its_network() {
     let train = "train --json --data=folder:pets --features=a/tiny-vit --epochs=1";
     last(&room.run("first", train), "done");
     let before = run(train);
-    for is_late in [false, true] {
-        assert!(run(&format!("{train} --tune --late-fit={is_late}")) > before);
-        assert_eq!(run("runs --no-mdns rm all"), before);
-    }
-    assert_eq!(run(&format!("{train} --tune --late-fit=true --store=none")), before);
+    assert!(run(&format!("{train} --tune")) > before);
+    assert_eq!(run("runs --no-mdns rm all"), before);
+
+    // With so many photos, the quick model is fitted late.
+    write_many_photos(room.folder.path(), 600);
+    assert!(run(&format!("{train} --tune")) > before);
+    assert_eq!(run("runs --no-mdns rm all"), before);
+    assert_eq!(run(&format!("{train} --tune --store=none")), before);
 }
 
 #[test]

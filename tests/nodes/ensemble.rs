@@ -29,10 +29,19 @@ pub(crate) fn write_hard_photos(folder: &Path, set: &str, seed: u64) {
 
 /// Writes the network `tiny`, and photos whose classes overlap, so that no model gets them all right.
 pub(super) fn write_hard_photos_of_side(folder: &Path, set: &str, seed: u64, side: u32) {
+    write_toned_photos(folder, set, seed, side, 160);
+}
+
+/// So many hard photos that the quick model is fitted late.
+pub(crate) fn write_late_fit_photos(folder: &Path, set: &str, side: u32) {
+    write_toned_photos(folder, set, 1, side, 500);
+}
+
+fn write_toned_photos(folder: &Path, set: &str, seed: u64, side: u32, train: usize) {
     copy_tiny_network(folder);
     let mut stream = Key::new(seed, Purpose::Data).stream();
-    for number in 0..200 {
-        let split = if number < 160 { "train" } else { "test" };
+    for number in 0..train + 40 {
+        let split = if number < train { "train" } else { "test" };
         let class = folder.join(set).join(split).join(["cat", "dog"][number % 2]);
         let tone = 50 * (number as u32 % 2) + stream.below(100);
         let pixels = Vec::from_iter((0..side * side).map(|_| (tone + stream.below(100)) as u8));
@@ -96,11 +105,10 @@ fn verify_makes_both_members_and_their_weights_again() {
     last(&run(folder, "other", &format!("train {TUNE} --epochs=1 --compare=false")), "done");
     let verify = || run(folder, "other", "verify --json both --data=folder:pets");
     for is_late in [false, true] {
-        let trained = run(
-            folder,
-            "first",
-            &format!("train {TUNE} --epochs=3 --late-fit={is_late} --out=both"),
-        );
+        if is_late {
+            write_late_fit_photos(folder, "pets", 32);
+        }
+        let trained = run(folder, "first", &format!("train {TUNE} --epochs=3  --out=both"));
         assert_eq!(last(&verify(), "done")["model"], last(&trained, "done")["model"]);
     }
     change_weight(&folder.join("both"));
@@ -152,18 +160,6 @@ fn each_member_keeps_its_own_interval_or_threshold() {
 fn target_in(spec: &Value) -> Option<&Value> {
     let is_target = spec["number"].is_object() || spec["labels"].is_object();
     if is_target { Some(spec) } else { spec.as_object()?.values().find_map(target_in) }
-}
-
-#[test]
-fn an_ensemble_with_earlier_defaults_keeps_its_tensors_and_says_what_it_lacks() {
-    let folder = write_listed_photos();
-    let folder = folder.path();
-    let line = format!("{TUNE_LISTED} --target=tone --task=regression --defaults=0.7 --out=both");
-    last(&run(folder, "first", &line), "done");
-    let file = fs::read(folder.join("both")).unwrap();
-    assert!(SafeTensors::deserialize(&file).unwrap().tensor("quick.calibrations").is_err());
-    let Outcome { code, err, .. } = run(folder, "first", "export both --which=tuned --out=tuned");
-    assert!(code == 0 && err.contains("export --run"), "{err}");
 }
 
 #[test]
@@ -220,8 +216,8 @@ fn change_weight(path: &Path) {
 fn four_nodes_with_a_kill_give_the_ensemble_of_one() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
-    write_hard_photos(folder, "pets", 1);
-    let flags = format!("{TUNE} --epochs=80 --late-fit=true --store=none");
+    write_late_fit_photos(folder, "pets", 32);
+    let flags = format!("{TUNE} --epochs=26  --store=none");
     let alone = last(&run(folder, "alone", &format!("train {flags} --out=model")), "done");
     let model = last(&run(folder, "alone", "inspect --json model"), "inspect");
     assert!(model["quick_percent"].is_number() && model["settings"]["branches"] == "8", "{model}");

@@ -39,7 +39,7 @@ fn only_new_tunings_on_large_photos_use_jpeg() {
     assert!(uses_jpeg(folder, ""));
     fs::rename(folder.join("model"), folder.join("start")).unwrap();
     assert!(uses_jpeg(folder, " --init=start"));
-    for flags in [" --jpeg-photos=false", " --defaults=0.6", " --init=start --jpeg-photos=false"] {
+    for flags in [" --jpeg-photos=false", " --init=start --jpeg-photos=false"] {
         assert!(!uses_jpeg(folder, flags), "{flags}");
     }
     write_photos(folder, 95);
@@ -75,7 +75,7 @@ fn a_helper_without_room_for_the_pixels_gets_the_same_model_from_jpeg() {
 
 #[test]
 #[ignore = "long: run by .ci/run"]
-fn features_come_from_jpeg_files_alone_as_with_a_helper_and_earlier_defaults_stay_lossless() {
+fn features_come_from_jpeg_files_alone_as_with_a_helper() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     write_photos(folder, 96);
@@ -86,7 +86,7 @@ fn features_come_from_jpeg_files_alone_as_with_a_helper_and_earlier_defaults_sta
     };
     let [id, model] = train(" --out=model");
     let [lossless, _] = train(" --jpeg-photos=false");
-    assert!(id != lossless && train(" --defaults=0.7")[0] == lossless);
+    assert_ne!(id, lossless);
 
     let settings =
         last(&run(folder, "alone", "inspect --json model"), "inspect")["settings"].clone();
@@ -94,7 +94,7 @@ fn features_come_from_jpeg_files_alone_as_with_a_helper_and_earlier_defaults_sta
     let flags = flags.map(|(flag, value)| format!(" --{flag}={}", value.as_str().unwrap()));
     let typed =
         format!("train --json --data=folder:pets --features=tiny{}", String::from_iter(flags));
-    let other = run(folder, "alone", &format!("{typed} --split=stable --out=typed"));
+    let other = run(folder, "alone", &format!("{typed}  --out=typed"));
     assert_eq!(last(&other, "done")["model"], model, "its settings spell it out");
 
     let mut helper = join(folder, "helper", "--json --wait");

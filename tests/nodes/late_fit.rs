@@ -11,7 +11,7 @@ use crate::{
 };
 
 fn flags() -> String {
-    format!("{SMALL} --late-fit=true --epochs=1 --branches=2")
+    format!("{SMALL}  --epochs=1 --branches=2")
 }
 
 /// The quick and the tuned model in a store, as files.
@@ -32,31 +32,21 @@ fn models(folder: &Path, store: &str) -> [Vec<u8>; 2] {
 /// Trains the run alone, and gives the helper the weights. Returns the result's hash.
 fn prepare(folder: &Path) -> Value {
     last(&run(folder, "helper", &format!("train {SMALL} --epochs=1 --compare=false")), "done");
-    // Enough work to outlast the helper's search for the run.
-    write_many_photos(folder, 400);
+    // Enough for a late fit, and to outlast the helper's search for the run.
+    write_many_photos(folder, 600);
     last(&run(folder, "alone", &format!("train {} --store=of-alone", flags())), "done")["model"]
         .clone()
 }
 
 #[test]
 #[ignore = "long: run by .ci/run"]
-fn a_late_fit_gives_the_models_of_an_early_one() {
+fn a_late_fit_is_verified_by_a_machine_without_its_inputs() {
     let folder = weights_and_photos();
     let folder = folder.path();
-    // It gets the weights, but no quick model.
-    last(&run(folder, "other", &format!("train {SMALL} --epochs=1 --compare=false")), "done");
-    let [early, late] = [false, true].map(|is_late| {
-        let trained = run(
-            folder,
-            "first",
-            &format!("train {SMALL} --epochs=1 --late-fit={is_late} --store={is_late}"),
-        );
-        let [quick, _] = models(folder, &is_late.to_string());
-        let tuned = last(&run(folder, "other", "verify --json model --data=folder:pets"), "done");
-        let answers = run(folder, "first", "predict --json model pets").out;
-        (last(&trained, "done")["model"].clone(), quick, tuned["model"].clone(), answers)
-    });
-    assert!(early == late);
+    prepare(folder);
+    let [_, tuned] = models(folder, "of-alone");
+    assert!(!tuned.is_empty());
+    last(&run(folder, "helper", "verify --json model --data=folder:pets"), "done");
 }
 
 #[test]
@@ -120,6 +110,7 @@ fn a_cut_while_the_helper_lacks_photos_and_the_quick_model_changes_nothing() {
 fn a_forged_quick_model_is_replaced() {
     let folder = weights_and_photos();
     let folder = folder.path();
+    write_many_photos(folder, 600);
     last(&run(folder, "liar", &format!("train {} --store=of-alone", flags())), "done");
     // The liar's cache gets a well-formed result with another finding, which its node then offers as its own.
     let marker = br#"correct\":"#;
@@ -153,6 +144,7 @@ fn a_forged_quick_model_is_replaced() {
 fn a_helper_trains_the_tunings_of_a_sweep_with_their_quick_models() {
     let folder = weights_and_photos();
     let folder = folder.path();
+    write_many_photos(folder, 600);
     let _helper = join(folder, "helper", "--json --wait --node-name=helper");
     let line = format!("sweep --no-mdns --threads=1 --store=none {} --vary=seed=1..2", flags());
     let mut owner = Node::start(on(folder, "owner", &Vec::from_iter(line.split(' '))));

@@ -69,17 +69,13 @@ fn a_model_learns_from_text_and_shows_it_as_text() {
 }
 
 #[test]
-fn without_its_encoder_a_table_trains_as_it_did_with_the_earlier_defaults() {
+fn without_its_encoder_a_table_trains_unless_a_flag_needs_the_text() {
     let folder = tickets(60, 6);
     let train = |flags: &str| run(folder.path(), &format!("{TRAIN} --epochs=1 {flags}"));
-    let offline = train("--defaults=0.7");
+    let offline = train("--seed=1");
     let warning = says("warning: the model will not understand the free text in message");
     assert!(events(&offline.out).iter().any(warning), "{}", offline.out);
     assert!(offline.out.contains("HF_HUB_OFFLINE forbids"), "{}", offline.out);
-    for flags in ["--features=none", "--out=m.html"] {
-        let without = train(&format!("--defaults=0.7 {flags}"));
-        assert_eq!(last(&without, "done")["model"], last(&offline, "done")["model"]);
-    }
     assert_eq!(train("--layers=1,8").code, 0);
     for (flags, words) in [
         ("--ignore=months", "not on this machine"),

@@ -47,7 +47,7 @@ pub fn extract(
     backbone: &BackboneId,
     watch: &mut Watch<'_>,
 ) -> Result<Data, FeaturesError> {
-    extract_with(Env::process(), images, source, backbone, Turn::First, None, &mut |done, of| {
+    extract_with(Env::process(), images, source, backbone, None, &mut |done, of| {
         watch(done, of);
         Ok(())
     })
@@ -59,7 +59,6 @@ pub(crate) fn extract_with(
     images: Data,
     source: Option<&Source>,
     id: &BackboneId,
-    turn: Turn,
     help: Option<&Team>,
     watch: &mut TryWatch<'_>,
 ) -> Result<Data, FeaturesError> {
@@ -76,7 +75,7 @@ pub(crate) fn extract_with(
     };
 
     let samples = Vec::from_iter(0..images.sample_count());
-    let features = of_samples(env, &images, &samples, source, backbone, turn, watch)?;
+    let features = of_samples(env, &images, &samples, source, backbone, watch)?;
     Ok(images.with_features(id.clone(), &features))
 }
 
@@ -152,7 +151,7 @@ pub(crate) fn extract_some(
     watch: &mut TryWatch<'_>,
 ) -> Result<Vec<u8>, FeaturesError> {
     let backbone = Loaded { id, network: &Extractor::Photos(Backbone::cached_in(env, id)?), help };
-    let features = of_samples(env, images, samples, Some(source), backbone, Turn::First, watch)?;
+    let features = of_samples(env, images, samples, Some(source), backbone, watch)?;
     Ok(features.read(0..samples.len()).rows().flatten().copied().collect())
 }
 
@@ -166,7 +165,7 @@ pub(crate) fn extract_test(
     let backbone =
         Loaded { id, network: &Extractor::Photos(Backbone::cached_in(env, id)?), help: None };
     let samples = Vec::from_iter(images.train_split().count()..images.sample_count());
-    of_samples(env, images, &samples, None, backbone, Turn::First, watch)
+    of_samples(env, images, &samples, None, backbone, watch)
 }
 
 fn sample_key(images: &Data, sample: usize, turn: Turn) -> FileHash {
@@ -193,18 +192,15 @@ fn of_samples(
     samples: &[usize],
     source: Option<&Source>,
     backbone: Loaded<'_>,
-    turn: Turn,
     watch: &mut TryWatch<'_>,
 ) -> Result<StoredRows, FeaturesError> {
     // Without turned files both orders give the same features, and older caches serve as they are.
-    let [own, other] =
-        if backbone.id.side().is_some() || (turn == Turn::First && images.has_turned_files()) {
-            [Turn::First, Turn::Last]
-        } else {
-            [Turn::Last, Turn::First]
-        };
-    let frame =
-        backbone.id.frame().turned(if images.has_turned_files() { own } else { Turn::First });
+    let [own, other] = if backbone.id.side().is_some() || images.has_turned_files() {
+        [Turn::First, Turn::Last]
+    } else {
+        [Turn::Last, Turn::First]
+    };
+    let frame = backbone.id.frame();
 
     let key = |sample, turn| sample_key(images, sample, turn);
     let keys = Vec::from_iter(samples.iter().map(|sample| key(*sample, own)));

@@ -20,7 +20,7 @@ use crate::{
     data::{BackboneId, Texts},
     env::Env,
     ff::{Fidelity, TextDescription, TextNetwork, epoch_order},
-    spec::{SpecBuilder, english_encoder, multilingual_encoder, text_description},
+    spec::{english_encoder, multilingual_encoder, text_description},
     system::pool::Pool,
 };
 
@@ -147,14 +147,8 @@ fn shuffled(texts: &Texts) -> impl Iterator<Item = String> {
     drawn.into_iter().filter_map(|number| texts.read(number as usize).ok())
 }
 
-pub(crate) fn default_text_encoder(texts: &Texts, settings: &SpecBuilder) -> BackboneId {
-    let in_order = (0..texts.count()).filter_map(|number| texts.read(number).ok());
-    let is_english = if settings.resolved_defaults().wide_language_survey {
-        are_english(shuffled(texts))
-    } else {
-        are_long_ones_english(&starts_of(in_order), true)
-    };
-    if is_english { english_encoder() } else { multilingual_encoder() }
+pub(crate) fn default_text_encoder(texts: &Texts) -> BackboneId {
+    if are_english(shuffled(texts)) { english_encoder() } else { multilingual_encoder() }
 }
 
 /// The expected time for the features of all texts, on one core.

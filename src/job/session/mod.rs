@@ -404,7 +404,7 @@ impl<F: Frontend> Session<F> {
         // A newcomer that has fetched the photos needs no warning.
         let is_owner = selected.announcement.is_some() || self.given.data.is_some();
         let job = Job { config: self.given.clone(), ..self.options.job.clone() };
-        let was_warned = selected.is_new && job.shares_features(&self.env);
+        let was_warned = selected.is_new && job.shares_features();
         if is_owner
             && !was_warned
             && !self.options.has_parent

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Examples;
 use crate::{
-    backbone::{Fallback, default_weights, pooled::is_features},
+    backbone::{default_weights, pooled::is_features},
     env::Env,
     ff::Pretrained,
     model::Model,
@@ -351,7 +351,7 @@ impl Project {
 
         let batch_size = ADAPTER_BATCH_SIZE;
         let trained = (here + counts.iter().sum::<usize>()) * 9 / 10;
-        let network = default_weights(Env::process(), Fallback::Refused).networks().last();
+        let network = default_weights().networks().last();
         let pretrained = network
             .and_then(|weights| pretrained_of(&weights).for_tuning())
             .unwrap_or(Pretrained::DEFAULT);

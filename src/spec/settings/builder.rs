@@ -31,7 +31,6 @@ pub(crate) use as_text;
 
 /// The parameter of a builder method. Numbers take no `Into`, so that literals need no suffix.
 macro_rules! parameter {
-    (recipe, $placeholder:ident, $type:ty) => { spec::Recipe };
     ($name:ident, LIST, $type:ty) => { impl Into<$type> };
     ($name:ident, COLUMN, $type:ty) => { impl Into<$type> };
     ($name:ident, TEXT, $type:ty) => { impl Into<$type> };
@@ -64,6 +63,8 @@ macro_rules! builder {
             $($(pub(crate) $name: Option<$type>,)*)*
             /// The network that is tuned, once `--features` has been resolved.
             pub(in crate::spec) tuned: Option<ff::Pretrained>,
+            /// Whether the settings were read from a spec, in which what is left out is off.
+            pub(in crate::spec) is_from_spec: bool,
         }
 
         /// The defaults that are constants.
@@ -88,7 +89,11 @@ macro_rules! builder {
             /// These settings, with the missing ones taken from `other`.
             #[must_use]
             pub fn or(self, other: Self) -> Self {
-                Self { $($($name: self.$name.or(other.$name),)*)* tuned: self.tuned.or(other.tuned) }
+                Self {
+                    $($($name: self.$name.or(other.$name),)*)*
+                    tuned: self.tuned.or(other.tuned),
+                    is_from_spec: self.is_from_spec || other.is_from_spec,
+                }
             }
 
             /// These settings, without those that `other` has.
@@ -98,7 +103,7 @@ macro_rules! builder {
 
             /// For each setting, the value that `fill` gives it when it alone is left out.
             pub(super) fn each_left_out(&self, fill: impl Fn(Self) -> Self) -> Self {
-                Self { $($($name: fill(Self { $name: None, ..self.clone() }).$name,)*)* tuned: self.tuned }
+                Self { $($($name: fill(Self { $name: None, ..self.clone() }).$name,)*)* ..self.clone() }
             }
 
             /// The given settings as texts, by flag.
@@ -145,7 +150,7 @@ macro_rules! builder {
                 let all = Self {
                     $($($($name: Some(*$spec_field),)? $($name: Some($network_field),)?)*)*
                     recipe: None,
-                    defaults: (extensions.is_typed || spec.quick_backbone().is_some_and(|id| id.is_jpeg())).then_some(spec::DefaultsVersion::V08),
+                    is_from_spec: true,
                     tuned: network.layers.pretrained().filter(|pretrained| pretrained.described().is_some()),
                     target: None,
                     task: (spec.task() != spec::Task::Classification).then(|| spec.task()),
@@ -166,16 +171,12 @@ macro_rules! builder {
                     text: spec.form.has_texts().then(|| Column::text_names(&spec.form.table)),
                     group_by: None,
                     labels: None,
-                    split: None,
-                    fast_decode: spec.decodes_fast().then_some(true),
                     date_order: None,
                     balance: extensions.balanced.then_some(true),
                     adjust_logits: network.adjusts_logits().then_some(true),
                     resolution: spec.quick_backbone().and_then(unusual_resolution),
                     first_chapter_steps: extensions.first_chapter_steps,
                     extra_lag: extensions.extra_lag,
-                    late_fit: spec.late_fit_inputs().map(|_| true),
-                    compact_photos: spec.named_settings().compact_photos.then_some(true),
                     jpeg_photos: (has_jpeg_features || spec.named_settings().jpeg_bytes.is_some()).then_some(true),
                     factored_moments: network.layers.has_factored_moments().then_some(true),
                     probe_init: spec.named_settings().probe_init.then_some(true),
@@ -196,7 +197,7 @@ macro_rules! builder {
         /// The settings that a run inherits when it starts from the model of `spec`.
         pub(crate) fn shape_of(spec: &Spec) -> SpecBuilder {
             let all = SpecBuilder::of(spec);
-            SpecBuilder { $($($($name: if $inherited { all.$name } else { None },)?)*)* tuned: all.tuned, ..Spec::builder() }
+            SpecBuilder { $($($($name: if $inherited { all.$name } else { None },)?)*)* tuned: all.tuned, is_from_spec: true, ..Spec::builder() }
         }
     };
 }
@@ -212,7 +213,7 @@ impl Spec {
 }
 
 impl SpecBuilder {
-    /// As [`SpecBuilder::recipe`], with all recipes.
+    /// Another name of [`SpecBuilder::recipe`].
     #[must_use]
     pub fn preset(self, recipe: spec::Preset) -> Self {
         Self { recipe: Some(recipe), ..self }
@@ -236,6 +237,13 @@ impl SpecBuilder {
 
     pub(crate) fn is_federated(&self) -> bool {
         self.placement.unwrap_or(DEFAULT.placement) == Placement::Federated
+    }
+
+    /// Whether the run takes the fixed recipe, in which no default depends on the photos.
+    ///
+    /// Federated machines must choose alike without comparing their photos. A continued run keeps its model's choices.
+    pub(crate) fn has_fixed_recipe(&self) -> bool {
+        self.is_federated() || self.is_from_spec
     }
 
     /// The shape of the data, with as many training samples as `--limit` leaves.

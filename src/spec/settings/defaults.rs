@@ -49,7 +49,7 @@ impl SpecBuilder {
             network.layers = network.layers.with_pretrained(tuned);
         }
 
-        // Commands of earlier versions that spell out every setting must still name the same run.
+        // The plain recipe has no quantization.
         let is_plain = self.recipe == Some(crate::spec::Preset::Digits) && self.tune != Some(true);
         let is_dense = !network.layers.is_convolutional();
         let usual = if is_plain || is_dense { Precision::F32 } else { Precision::I8 };

@@ -230,15 +230,16 @@ pub(super) fn for_features(given: &SpecBuilder, data: &Data, backbone: &Backbone
     let from_random = own.or(usual).or(tables(given, shape));
     let has_usual_layer = has_stages
         && is_adam
-        && given.resolved_defaults().photos.probe_init
+        && given.layers.is_none()
+        && !given.has_fixed_recipe()
         && given.classes.unwrap_or(shape.classes) <= LinearProbe::MAX_CLASSES
         && given.shards.is_none_or(|shards| shards == 1)
         && given.norm != Some(Norm::Rms)
         && given.head.is_none_or(|head| head == Head::Linear);
 
     let needed = (shape.train as usize).div_ceil(LinearProbe::MAX_SAMPLES);
-    let may_have_several = given.resolved_defaults().photos.several_probe_fits
-        && rarest_class_size(data) >= needed * MIN_CLASS_SAMPLES_PER_FIT;
+    let may_have_several =
+        !given.has_fixed_recipe() && rarest_class_size(data) >= needed * MIN_CLASS_SAMPLES_PER_FIT;
     let fits = given.probe_fits.unwrap_or(if may_have_several {
         needed.min(LinearProbe::MAX_FITS)
     } else {

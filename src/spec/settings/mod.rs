@@ -7,7 +7,7 @@ mod dense_recipes;
 pub(super) mod encoders;
 pub(super) mod fine_tuning;
 pub(super) mod flags;
+pub(super) mod migrations;
 mod recipe;
 pub(super) mod table;
 pub(super) mod text_encoders;
-mod versions;

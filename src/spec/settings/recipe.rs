@@ -116,7 +116,7 @@ impl Preset {
                 // A short run will get one branch, so choose the batch size for that.
                 let is_short = given.epochs.is_some_and(|epochs| epochs < LONG_RUN_EPOCHS);
                 let short = SpecBuilder { branches: is_short.then_some(1), ..Default::default() };
-                images(&given.clone().or(short), shape, given.cues_of(data), effort(shape.train))
+                images(&given.clone().or(short), shape, data.target_cues(), effort(shape.train))
             }
             Self::Digits => SpecBuilder::default(),
             Self::Tables if Column::texts(data.table()).next().is_some() => with_texts(given, data),
@@ -240,7 +240,7 @@ impl SpecBuilder {
 
     /// Whether these photos get logit adjustment by default.
     pub(super) fn suits_adjustment(&self, data: &Data) -> bool {
-        self.resolved_defaults().photos.adjust_logits
+        !self.has_fixed_recipe()
             && self.balance.is_none()
             && has_rare_classes(data.train_split().labels())
     }

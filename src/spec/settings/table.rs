@@ -19,7 +19,7 @@
 /// Passes the table to the macro `$consumer`, which needs `ff` and `spec` in scope.
 macro_rules! settings_table {
     ($consumer:ident) => {
-        $crate::spec::first_settings! { $consumer spec::Preset;
+        $crate::spec::first_settings! { $consumer;
             "Labels" {
                 /// The column that has the labels.
                 /// Of a table, or of the list of labels beside photos. Repeat it for several labels in columns of 0 and 1.
@@ -96,7 +96,7 @@ macro_rules! settings_table {
                 probe_init(BOOL): bool, rule: "true for up to 24,000 training photos (3,000 with rare classes), unless the layer or its optimiser is given";
 
                 /// Make that probe the mean of this many fits, from 1 to 8. Each has up to 3,000 samples of its own.
-                probe_fits(N): usize, rule: "enough for all training photos; 1 with rare classes or --layers";
+                probe_fits(N): usize, rule: "enough for all training photos; 1 with rare classes";
             }
             "Variants of Forward-Forward" {
                 /// A layer's goodness: the sum of its squared outputs, or of its outputs.
@@ -134,8 +134,8 @@ macro_rules! settings_table {
                 compare(BOOL): bool, rule: "true";
 
                 /// Store and send the photos of a tuning as JPEG, in about a sixth of the bytes, and compute features from such files.
-                /// New federated runs never do. With `--init`, a tuning does so only if its model did, and features stay as in the model. With `--layers`, features also need `--defaults 0.8`.
-                jpeg_photos(BOOL): bool, rule: "true from 96 pixels, except for grey sets, drawings or if the layers are given";
+                /// New federated runs never do. With `--init`, a tuning does so only if its model did, and features stay as in the model.
+                jpeg_photos(BOOL): bool, rule: "true from 96 pixels, except for grey sets and drawings";
             }
             "Speed" {
                 /// Precision of the layers' matrix products in training; `i8` is int8 quantization.
@@ -154,39 +154,18 @@ macro_rules! settings_table {
                 /// They always lag by one chapter for each layer. At most 32.
                 extra_lag(N): u16, rule: "0; 6 or 12 with `--recipe paper`";
             }
-            "Earlier versions" {
-                /// Use the defaults of this version of ffp2p, and read files as it did.
-                /// It reproduces the runs of that version. It covers neither what `--time` chooses, nor how the kind of `--data` is detected.
-                defaults(NAME): spec::DefaultsVersion, rule: "this version";
-
-                /// How the test samples are chosen.
-                /// With `stable`, a sample keeps its side when others change. `ranked` is the split of versions up to 0.5.0.
-                split(NAME): spec::SplitRule, rule: "stable; ranked if all other settings are given";
-
-                /// Decode JPEG photos of about 4 to 12 megapixels at an eighth of their size, as larger ones always are.
-                /// It concerns features and `--tune`, and the model keeps it.
-                fast_decode(BOOL): bool, rule: "true, unless the network, its layers or a size is given";
-
-                /// Let other machines tune while the quick model is fitted.
-                /// Both models come out the same, but the run has another id.
-                late_fit(BOOL): bool, rule: "true from 60 validation photos, unless the layers are given";
-
-                /// Store and send small square photos that are not kept as JPEG at their own size, and enlarge them in each step.
-                /// The weights come out the same, but the data set has another id.
-                compact_photos(BOOL): bool, rule: "true, unless the layers are given";
-            }
         }
     };
 }
 
-/// Passes the rows of the released `SpecArgs`, which cannot grow, to `$consumer`. New rows go into the table above.
+/// Passes the rows for data, network and training to `$consumer`, and then the `$later` ones.
 macro_rules! first_settings {
-    ($consumer:ident $recipe:ty; $($later:tt)*) => {
+    ($consumer:ident; $($later:tt)*) => {
         $consumer! {
             "Data and length" {
                 /// Preset for the settings that you leave out.
                 /// `none`, also called `digits`, keeps the plain defaults. `paper` is the experiment on MNIST by Aktemur et al.
-                recipe(NAME): $recipe, rule: "by the data",
+                recipe(NAME): spec::Preset, rule: "by the data",
                     pixels: |preset| matches!(preset, spec::Preset::Images | spec::Preset::Paper);
 
                 /// Train on the outputs of a pretrained network, not on pixels.

@@ -18,15 +18,14 @@ use super::{RunConfig, SpecArgsError};
 use crate::{
     data::Reading,
     ff,
-    spec::{self, Run, SpecBuilder, as_text, settings_table},
+    spec::{self, DELETED_SETTINGS, Run, SpecBuilder, as_text, settings_table},
 };
 
 /// The heading of the table's first group.
-pub(crate) const DATA: &str = "Data and length (part of the spec)";
+const DATA: &str = "Data and length (part of the spec)";
 
-/// Switches that keep the ids of earlier versions. The help leaves them out.
-pub(crate) const HIDDEN: [&str; 5] =
-    ["probe_fits", "split", "fast_decode", "late_fit", "compact_photos"];
+/// Settings that the help leaves out.
+const HIDDEN: [&str; 1] = ["probe_fits"];
 
 /// The keys of a spec file that take one value or a list, of texts or numbers.
 const LISTS: [&str; 2] = ["missing", "categorical"];
@@ -45,9 +44,8 @@ macro_rules! parser {
         clap::value_parser!($type)
     };
 }
-pub(crate) use parser;
 
-pub(crate) fn data_help() -> String {
+fn data_help() -> String {
     format!(
         "Data set: a file or a folder of photos or tables [default: digits]\n\n\
          Its kind is detected, or named as one of `{}`. A folder has a subfolder of images for each class, or `train/CLASS` and `test/CLASS`, and \
@@ -56,17 +54,18 @@ pub(crate) fn data_help() -> String {
     )
 }
 
-/// Declares a struct of flags for some rows of the table. The names that it uses must be in scope.
+/// Declares [`SpecFlags`] for the rows of the table.
 macro_rules! flags_struct {
-    ($(#[$about:meta])* struct $args:ident; $($group:literal {$(
+    ( $($group:literal {$(
         #[doc = $help:literal] $(#[doc = $note:literal])*
         $name:ident($placeholder:ident): $type:ty $(= $default:expr)? $(=> $part:ident.$field:ident)?
         $(, rule: $rule:literal)? $(, inherited: $inherited:literal)? $(, pixels: $pixels:expr)?;
     )*})*) => {
-        $(#[$about])*
+        /// The unchecked settings from flags or from a TOML file.
+        #[non_exhaustive]
         #[derive(Args, Clone, Debug, Default, Deserialize)]
         #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
-        pub struct $args {
+        pub struct SpecFlags {
             /// Read settings from a TOML file
             ///
             /// Flags override it. Machines with equal specs train the same run.
@@ -105,12 +104,12 @@ macro_rules! flags_struct {
             )*)*
         }
 
-        impl $args {
+        impl SpecFlags {
             /// These arguments, without the spec file.
             pub(crate) fn given(self) -> RunConfig {
                 let Self { data, init, image_size, test_share, .. } = self;
                 let mut settings = SpecBuilder::default();
-                $($(settings.$name = self.$name.map(Into::into);)*)*
+                $($(settings.$name = self.$name;)*)*
                 let reading = Reading { image_size, test_share, ..Reading::default() };
                 RunConfig { data, init, reading, settings }
             }
@@ -140,21 +139,10 @@ macro_rules! flags_struct {
         }
     };
 }
-pub(crate) use flags_struct;
 
-macro_rules! all_flags {
-    ($($rows:tt)*) => {
-        flags_struct! {
-            /// The unchecked settings from flags or from a TOML file.
-            #[non_exhaustive]
-            struct SpecFlags; $($rows)*
-        }
-    };
-}
+settings_table!(flags_struct);
 
-settings_table!(all_flags);
-
-pub(crate) fn read_toml(path: &Path) -> Result<SpecFlags, SpecArgsError> {
+fn read_toml(path: &Path) -> Result<SpecFlags, SpecArgsError> {
     let error = |reason: String| SpecArgsError::File { path: path.to_owned(), reason };
     let text = std::fs::read_to_string(path).map_err(|cause| error(cause.to_string()))?;
     parse_toml(&text).map_err(|cause| error(cause.to_string().trim().replace('\n', " ")))
@@ -164,6 +152,7 @@ pub(crate) fn read_toml(path: &Path) -> Result<SpecFlags, SpecArgsError> {
 pub(super) fn parse_toml(text: &str) -> Result<SpecFlags, toml::de::Error> {
     let written: toml::Table = toml::from_str(text)?;
     let mut table = written.clone();
+    remove_deleted_settings(&mut table);
     if let Some(toml::Value::Array(targets)) = written.get("target") {
         table.remove("target");
         match &targets[..] {
@@ -183,8 +172,19 @@ pub(super) fn parse_toml(text: &str) -> Result<SpecFlags, toml::de::Error> {
     if table == written { toml::from_str(text) } else { table.try_into() }
 }
 
+/// Lets a file of an earlier version open.
+pub(super) fn remove_deleted_settings(table: &mut toml::Table) {
+    for key in DELETED_SETTINGS {
+        if table.remove(key).is_some() {
+            tracing::warn!(
+                "`{key}` is no longer a setting, and has no effect; remove it from the spec file"
+            );
+        }
+    }
+}
+
 /// Further methods for `#[arg(...)]`.
-pub(crate) trait SettingArg {
+trait SettingArg {
     fn placeholder(self, name: &'static str) -> Self;
     fn describe(self, help: &str, default: &str, notes: &str) -> Self;
 }

@@ -35,9 +35,6 @@ pub use args::SpecFlags;
 #[cfg(feature = "cli")]
 pub(crate) use args::choice;
 
-#[cfg(feature = "cli")]
-pub use crate::compat::spec_args::SpecArgs;
-
 /// Why the flags and the spec file give no spec.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]

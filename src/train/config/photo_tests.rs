@@ -6,7 +6,6 @@ use super::{tests::parse, *};
 use crate::{
     backbone::{PROJECT_SETTINGS, PixelCause, pixel_causes, stronger_default},
     data::{BackboneId, Data, Source},
-    env::Env,
     ff::{Key, Pretrained, Purpose},
     spec::Problem,
 };
@@ -90,7 +89,7 @@ fn a_border_does_not_make_a_photo_a_drawing() {
 }
 
 #[test]
-fn rare_classes_get_logit_adjustment_unless_the_network_is_spelled_out() {
+fn rare_classes_get_logit_adjustment_unless_a_setting_rules_it_out() {
     let folder = tempfile::tempdir().unwrap();
     let features = |photos: Data| {
         let width = Pretrained::DEFAULT.features();
@@ -108,15 +107,11 @@ fn rare_classes_get_logit_adjustment_unless_the_network_is_spelled_out() {
     let adjusts =
         |flags, data: &Data| given(flags).settings.build(data).unwrap().network.adjusts_logits();
     assert!(adjusts("", &uneven) && !adjusts("", &even) && adjusts("adjust-logits=true", &even));
-    for flags in [
-        "adjust-logits=false",
-        "balance=true",
-        "layers=960,8",
-        "features=resnet18",
-        "objective=goodness",
-    ] {
+    for flags in ["adjust-logits=false", "balance=true", "features=resnet18", "objective=goodness"]
+    {
         assert!(!adjusts(flags, &uneven), "{flags}");
     }
+    assert!(adjusts("layers=960,8", &uneven));
     let spec = given("").settings.build(&uneven).unwrap();
     assert!(crate::spec::Run::of(spec, uneven.clone()).is_ok(), "a peer builds the same spec");
     let refused = given("adjust-logits=true balance=true").settings.build(&uneven).unwrap_err();
@@ -128,8 +123,7 @@ fn a_resolution_is_among_the_settings_only_if_it_is_unusual() {
     let folder = tempfile::tempdir().unwrap();
     let photos = pictures(folder.path(), 48, |_, _, tone| tone);
     assert_eq!(causes("", &photos), []);
-    let weights =
-        crate::backbone::default_weights(Env::process(), crate::backbone::Fallback::Refused);
+    let weights = crate::backbone::default_weights();
     for (flags, recorded) in [("", None), ("resolution=84", None), ("resolution=140", Some(140))] {
         let id = crate::backbone::framed(&weights, &given(flags).settings, &photos);
         let width = crate::spec::feature_count(&id);
@@ -157,7 +151,7 @@ fn the_stronger_default_follows_from_the_photos_and_the_flags() {
     let photos = pictures(&path, 96, |_, _, tone| tone);
     assert!(is_chosen("", &photos) && is_chosen("epochs=3 crop=false", &photos));
     let many = photos.part(&[0; 2001], 1);
-    assert!(is_chosen("", &many) && !is_chosen("defaults=0.6", &many));
+    assert!(is_chosen("", &many));
     for flag in ["features=dinov2", "resolution=140", "layers=4032,256", "placement=federated"] {
         assert!(!is_chosen(flag, &photos), "{flag}");
     }

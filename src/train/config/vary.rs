@@ -112,9 +112,12 @@ fn read_file(path: &std::path::Path) -> Result<(RunConfig, Axes), SpecArgsError>
 
 fn parse_file(text: &str) -> Result<(RunConfig, Axes), Box<dyn std::error::Error>> {
     let mut table: toml::Table = toml::from_str(text)?;
-    let Some(varied) = table.remove("vary") else {
+    let Some(mut varied) = table.remove("vary") else {
         return Ok((parse_toml(text)?.given(), Axes::new()));
     };
+    if let Some(varied) = varied.as_table_mut() {
+        super::args::remove_deleted_settings(varied);
+    }
     let varied: BTreeMap<String, Vec<toml::Value>> = varied
         .try_into()
         .map_err(|_| "[vary] needs a list for each setting, as in lr = [0.001, 0.003]")?;

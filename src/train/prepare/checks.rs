@@ -2,7 +2,7 @@
 
 use super::{fallback::UnlessCancelled as _, request::Request};
 use crate::{
-    backbone::{self, Fallback, FeaturesError},
+    backbone::{self, FeaturesError},
     data::{BackboneId, Column, memory::room},
     env::Env,
     spec::{Features, Problem, Run, Spec, SpecError, Task, nearest_side, pretrained_of, siglip},
@@ -23,8 +23,7 @@ pub(super) fn check_resolution(env: &Env, request: &Request<'_>) -> Result<(), S
     }
 
     let asked = request.settings().features.clone().unwrap_or_else(Features::for_photos);
-    let last = backbone::resolve(env, &asked, request.fallback)?
-        .and_then(|weights| weights.networks().last());
+    let last = backbone::resolve(env, &asked)?.and_then(|weights| weights.networks().last());
     let can_read = last.is_some_and(|network| {
         let pretrained = pretrained_of(&network);
         match pretrained.encoder() {
@@ -57,7 +56,7 @@ fn wrong_resolution(side: usize) -> SpecArgsError {
 /// Refuses a `--features` for photos that is unknown or contradicts other settings, before the long stages.
 pub(super) fn check_features(env: &Env, request: &Request<'_>) -> Result<(), SpecArgsError> {
     let Some(asked) = request.typed_network() else { return Ok(()) };
-    if let Some(weights) = backbone::resolve(env, asked, request.fallback)? {
+    if let Some(weights) = backbone::resolve(env, asked)? {
         check_takes_resolution(request, &weights)?;
     }
     if request.config.reading.image_size.is_some() {
@@ -106,7 +105,7 @@ fn names_network_of(env: &Env, asked: &Features, spec: &Spec) -> Result<bool, Fe
         let defaults = [
             BackboneId::resnet18(),
             BackboneId::torchvision(),
-            backbone::default_weights(env, Fallback::Refused),
+            backbone::default_weights(),
             siglip(),
         ];
         return Ok(own.is_some_and(|weights| defaults.contains(&weights)));
@@ -115,7 +114,7 @@ fn names_network_of(env: &Env, asked: &Features, spec: &Spec) -> Result<bool, Fe
         return Ok(true);
     }
 
-    let named = backbone::resolve(env, asked, Fallback::Allowed)?;
+    let named = backbone::resolve(env, asked)?;
     let tuned = named.iter().flat_map(BackboneId::networks).last().map(|last| last.weights());
     Ok(named == own
         || (spec.frozen_weights().is_some() && tuned == own)

@@ -23,7 +23,7 @@ use crate::{
         self, Backbone, EncodedTable, FeaturesError, PhotoStorage, Team, download::FetchError,
         pooled::Pooled,
     },
-    data::{BackboneId, Data, DataError, Fold, Frame, Source, Turn},
+    data::{BackboneId, Data, DataError, Fold, Frame, Source},
     env::Env,
     events::{EventSink, Stage, notes::DataNotes},
     model::begin_with,
@@ -170,7 +170,6 @@ impl<'a> Work<'a> for Compute<'a> {
         source: &Source,
         images: Data,
         id: &BackboneId,
-        turn: Turn,
     ) -> Result<Data, FeaturesError> {
         self.before_network(&images)?;
 
@@ -178,7 +177,7 @@ impl<'a> Work<'a> for Compute<'a> {
         let mut report = session.progress.watch(Stage::Features)?;
         let mut revise = session.shared_stages.watch(&session.progress);
         let team = session.trusted_team();
-        backbone::extract_with(self.env(), images, Some(source), id, turn, team, &mut |done, of| {
+        backbone::extract_with(self.env(), images, Some(source), id, team, &mut |done, of| {
             report(done, of)?;
             if session.team.is_some() {
                 revise(done, of);
@@ -226,8 +225,8 @@ impl<'a> Work<'a> for Compute<'a> {
         }
     }
 
-    fn default_loss(&mut self, data: &Data, is_brief: bool) -> Result<Option<f64>, SpecArgsError> {
-        selection::default_loss(&self.session, data, is_brief)
+    fn default_loss(&mut self, data: &Data) -> Result<Option<f64>, SpecArgsError> {
+        selection::default_loss(&self.session, data)
     }
 
     fn select(
@@ -263,7 +262,7 @@ impl<'a> Work<'a> for Compute<'a> {
         fold: Fold,
         weights: &BackboneId,
     ) -> Result<Run, SpecArgsError> {
-        if late_fit::applies(config, &features, &fold) {
+        if late_fit::applies(&features, &fold) {
             late_fit::add_to(&self.session, config, tuning, features, fold, weights)
         } else {
             baseline::add_to(&self.session, config, tuning, features, fold, weights)

@@ -11,7 +11,7 @@ use super::{
     request::Request,
 };
 use crate::{
-    backbone::{Fallback, download::Hub},
+    backbone::download::Hub,
     data::{Data, Split, Task, label::class_sizes},
     env::Env,
     events::{
@@ -71,13 +71,12 @@ pub(crate) fn dry_run(
     if let Some(budget) = budget
         && !config.names_new_network(env)
     {
-        let request = Request::new(&config, Fallback::Refused)?;
+        let request = Request::new(&config)?;
         let mut work = Estimate::new(env, &request, &mut needs, &mut recorder);
         config = fit_to_budget(&request, &mut work, budget)?;
     }
 
-    let fallback = if hub.forbidden_by().is_some() { Fallback::Allowed } else { Fallback::Refused };
-    let request = Request::new(&config, fallback)?;
+    let request = Request::new(&config)?;
     let mut work = Estimate::new(env, &request, &mut needs, &mut recorder);
     let (read, run) = if config.names_new_network(env) && config.init.is_none() {
         (read_and_show(&request, &mut work)?, None)
@@ -116,7 +115,7 @@ pub(crate) fn outline_tuning(
         return Ok(None);
     }
 
-    let request = Request::new(config, Fallback::Refused)?;
+    let request = Request::new(config)?;
     let mut needs = Needs::default();
     let mut recorder = Recorder::new(sink);
     let mut run = build(

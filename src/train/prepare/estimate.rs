@@ -29,7 +29,7 @@ use crate::{
         pooled::Pooled,
         unpinned_names,
     },
-    data::{BackboneId, Data, DataError, Fold, Frame, Source, Turn},
+    data::{BackboneId, Data, DataError, Fold, Frame, Source},
     env::Env,
     events::{EventSink, Stage, report_parts::Download},
     spec::{Features, Run, SpecBuilder},
@@ -193,7 +193,6 @@ impl<'a> Work<'a> for Estimate<'a> {
         _source: &Source,
         images: Data,
         id: &BackboneId,
-        _turn: Turn,
     ) -> Result<Data, FeaturesError> {
         self.before_network(&images)?;
         self.skip_photos(id, images.sample_count())?;
@@ -230,11 +229,7 @@ impl<'a> Work<'a> for Estimate<'a> {
         selection::forecast_trials(&self.session, blank, training);
     }
 
-    fn default_loss(
-        &mut self,
-        _data: &Data,
-        _is_brief: bool,
-    ) -> Result<Option<f64>, SpecArgsError> {
+    fn default_loss(&mut self, _data: &Data) -> Result<Option<f64>, SpecArgsError> {
         Ok(None)
     }
 
@@ -282,7 +277,7 @@ impl<'a> Work<'a> for Estimate<'a> {
         fold: Fold,
         weights: &BackboneId,
     ) -> Result<Run, SpecArgsError> {
-        let is_late = late_fit::applies(config, &features, &fold);
+        let is_late = late_fit::applies(&features, &fold);
         let quick = config.quick_settings().build(&features).ok();
         self.needs.quick_model = quick.and_then(|quick| QuickModel::planned(&quick, is_late));
         self.freeze_weights(tuning, weights)

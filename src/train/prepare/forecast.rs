@@ -173,7 +173,7 @@ impl SharedStages {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::spec::{DefaultsVersion, Spec, SpecBuilder, siglip};
+    use crate::spec::{Spec, SpecBuilder, siglip};
 
     #[test]
     fn a_probe_has_enough_fits_for_all_photos_or_is_left_out() {
@@ -186,8 +186,6 @@ mod tests {
         let by_default = [3000, 3001, 24_000, 24_001].map(|photos| fits(photos, Spec::builder()));
         assert_eq!(by_default, [Some(1), Some(2), Some(8), None]);
         let typed = Spec::builder().probe_init(true);
-        assert_eq!(fits(6000, typed.clone()), Some(2));
-        let earlier = DefaultsVersion::V06;
-        assert_eq!(fits(6000, typed.defaults(earlier)), Some(1));
+        assert_eq!(fits(6000, typed), Some(2));
     }
 }

@@ -103,10 +103,7 @@ pub(super) fn plan<'a>(
     let is_default_pair =
         typed.features.as_ref().is_none_or(|features| *features == Features::for_photos());
     let is_described = has_imported_encoder(weights);
-    if !typed.resolved_defaults().photos.framing_trials
-        || !(is_default_pair || is_described)
-        || images.files().is_empty()
-    {
+    if typed.has_fixed_recipe() || !(is_default_pair || is_described) || images.files().is_empty() {
         return Framing::Settled(settings);
     }
 
@@ -205,25 +202,20 @@ impl Probe<'_> {
 
 /// The frames that may be chosen, so that the only decoding of a photo serves them all. A miss only costs time.
 pub(super) fn frame_forecast(env: &Env, request: &Request<'_>) -> Arc<FrameForecast> {
-    let (env, config, fallback) = (env.clone(), request.config.clone(), request.fallback);
+    let (env, config) = (env.clone(), request.config.clone());
     let networks = OnceLock::new();
     // The stage that needs an unknown network refuses it.
-    Arc::new(move |photos| match networks.get_or_init(|| config.networks(&env, fallback)) {
-        Ok(Some(networks)) => likely_frames(&env, &config, networks, photos),
+    Arc::new(move |photos| match networks.get_or_init(|| config.networks(&env)) {
+        Ok(Some(networks)) => likely_frames(&config, networks, photos),
         Ok(None) | Err(_) => Vec::new(),
     })
 }
 
-fn likely_frames(
-    env: &Env,
-    config: &RunConfig,
-    networks: &BackboneId,
-    photos: &Outlook,
-) -> Vec<Frame> {
+fn likely_frames(config: &RunConfig, networks: &BackboneId, photos: &Outlook) -> Vec<Frame> {
     let settings = &config.settings;
     let tunes = settings.tune == Some(true);
     let mut squares = Vec::new();
-    if !tunes || config.makes_quick_model_first(env) {
+    if !tunes || config.makes_quick_model_first() {
         squares = backbone::likely_frames(networks, settings, photos);
     }
     let tuned =

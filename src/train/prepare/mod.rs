@@ -38,7 +38,7 @@ use std::path::Path;
 use super::config::SpecArgsError;
 use crate::{
     backbone::{Team, resolve_for_text},
-    data::{Data, Turn},
+    data::Data,
     events::Stage,
     spec::Run,
 };
@@ -96,7 +96,7 @@ fn build(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Run, SpecArgs
 /// A new model of a table's rows, and of the features of its free text.
 fn build_on_table(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Run, SpecArgsError> {
     let rows = read_table(request, work)?;
-    let data = tables::encode(request, work, rows)?;
+    let data = tables::encode(work, rows)?;
     work.select(request.config.build_run(data)?, request.settings(), Stage::Train)
 }
 
@@ -109,7 +109,7 @@ fn build_on_images(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Run
     if let Some(backbone) = photos::choose_backbone(request, work, &data)? {
         checks::check_takes_resolution(request, &backbone)?;
         photos::load(request, work, &backbone, &data, request.settings(), Stage::Train)?;
-        data = work.features(&request.data.source, data, &backbone, Turn::First)?;
+        data = work.features(&request.data.source, data, &backbone)?;
     }
 
     work.select(request.config.build_run(data)?, request.settings(), Stage::Train)
@@ -134,7 +134,7 @@ fn build_tuning(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Run, S
     if let Some(team) = work.team() {
         team.offer_photos(&tuning.data);
     }
-    let features = work.features(&request.data.source, images, &backbone, Turn::First)?;
+    let features = work.features(&request.data.source, images, &backbone)?;
     fine_tuning::begin_with_quick_model(request, work, &network, tuning, features)
 }
 

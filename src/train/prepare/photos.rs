@@ -8,7 +8,7 @@ use super::{
     work::Work,
 };
 use crate::{
-    backbone::{self, Fallback, FeaturesError, causes_in_settings, pooled::Pooled},
+    backbone::{self, FeaturesError, causes_in_settings, pooled::Pooled},
     data::{BackboneId, Data, Source, counted},
     env::Env,
     events::{Note, Stage, Topic},
@@ -23,7 +23,7 @@ const LONG_FEATURE_SECONDS: f64 = 300.0;
 /// Tells helpers which networks the photos will most likely get, before those are read.
 pub(super) fn offer_default_weights(request: &Request<'_>, work: &dyn Work<'_>) {
     if request.settings().features.is_none() && request.job_kind().has_network {
-        work.offer_weights(&backbone::default_weights(work.env(), Fallback::Refused));
+        work.offer_weights(&backbone::default_weights());
     }
 }
 
@@ -50,7 +50,7 @@ fn can_train_on(
     };
     let resolutions = settings.resolution.zip(resolution_of(sent));
     Ok(backbone::unpinned_names(env, asked).is_empty()
-        && backbone::resolve(env, asked, request.fallback)? == Some(sent.weights())
+        && backbone::resolve(env, asked)? == Some(sent.weights())
         && !settings.is_federated()
         && resolutions.is_none_or(|(typed, own)| typed == own)
         && settings.crop.is_none_or(|crops| crops != sent.frame().is_squeezed())
@@ -112,13 +112,7 @@ pub(super) fn choose_backbone(
     let settings = request.settings();
     let stronger = stronger_default(request, work, data)?;
     let stronger = stronger.map(|weights| backbone::framed(&weights, settings, data));
-    let usual = backbone::backbone_for(
-        work.env(),
-        settings.features.as_ref(),
-        settings,
-        data,
-        request.fallback,
-    )?;
+    let usual = backbone::backbone_for(work.env(), settings.features.as_ref(), settings, data)?;
     let Some(id) = stronger.or(usual) else { return Ok(None) };
     if !data.are_images() {
         return Err(FeaturesError::NotImages);

@@ -2,9 +2,7 @@
 
 use super::forecast::JobKind;
 use crate::{
-    backbone::{
-        self, Fallback, FeaturesError, PixelCause, causes_in_settings, pixel_causes, unpinned_names,
-    },
+    backbone::{self, FeaturesError, PixelCause, causes_in_settings, pixel_causes, unpinned_names},
     data::{BackboneId, Data, DataError, Hints, Reading, Source, SplitPlan},
     env::Env,
     events::Stage,
@@ -16,13 +14,11 @@ use crate::{
 pub(crate) struct Request<'a> {
     pub(super) config: &'a RunConfig,
     pub(super) data: DataRequest,
-    /// Whether the network of an earlier version may stand in for a missing default.
-    pub(super) fallback: Fallback,
 }
 
 impl<'a> Request<'a> {
-    pub(crate) fn new(config: &'a RunConfig, fallback: Fallback) -> Result<Self, DataError> {
-        Ok(Self { config, data: DataRequest::from_flags(config, None)?, fallback })
+    pub(crate) fn new(config: &'a RunConfig) -> Result<Self, DataError> {
+        Ok(Self { config, data: DataRequest::from_flags(config, None)? })
     }
 
     pub(super) fn settings(&self) -> &'a SpecBuilder {
@@ -87,14 +83,12 @@ impl DataRequest {
         initial: Option<&Spec>,
     ) -> Result<Self, DataError> {
         let RunConfig { settings, reading, .. } = config;
-        let defaults = settings.resolved_defaults();
         let has_network =
             settings.tune == Some(true) || causes_in_settings(settings, reading).is_empty();
-        let is_fast = defaults.photos.fast_decode && has_network && reading.image_size.is_none();
         let hints = Hints {
-            split: settings.split_plan(reading),
+            split: SplitPlan::default(),
             // Federated machines have to agree without comparing their files.
-            fast_decode: !settings.is_federated() && settings.fast_decode.unwrap_or(is_fast),
+            fast_decode: !settings.is_federated() && has_network && reading.image_size.is_none(),
             is_federated: settings.is_federated(),
             ..settings.over_hints(initial.map(Spec::hints).unwrap_or_default())
         };
@@ -152,17 +146,13 @@ impl RunConfig {
     }
 
     /// The pretrained networks that the flags mean before any photo is seen.
-    pub(super) fn networks(
-        &self,
-        env: &Env,
-        fallback: Fallback,
-    ) -> Result<Option<BackboneId>, FeaturesError> {
+    pub(super) fn networks(&self, env: &Env) -> Result<Option<BackboneId>, FeaturesError> {
         match &self.settings.features {
-            Some(asked) => backbone::resolve(env, asked, fallback),
-            None if self.settings.tune == Some(true) && self.rules_out_lora(env).is_some() => {
-                Ok(Some(backbone::resnet_weights(env, fallback)))
+            Some(asked) => backbone::resolve(env, asked),
+            None if self.settings.tune == Some(true) && self.rules_out_lora().is_some() => {
+                Ok(Some(BackboneId::torchvision()))
             }
-            None => Ok(Some(backbone::default_weights(env, fallback))),
+            None => Ok(Some(backbone::default_weights())),
         }
     }
 
@@ -172,16 +162,16 @@ impl RunConfig {
     }
 
     /// Whether a tuning with these flags is likely to need the features of its photos.
-    pub(crate) fn makes_quick_model_first(&self, env: &Env) -> bool {
+    pub(crate) fn makes_quick_model_first(&self) -> bool {
         self.init.is_none()
             && self.may_compare()
-            && self.rules_out_lora(env).is_none()
+            && self.rules_out_lora().is_none()
             && self.settings.features != Some(Features::Resnet18)
     }
 
     /// The flag because of which the default network is not tuned.
-    pub(super) fn rules_out_lora(&self, env: &Env) -> Option<&'static str> {
-        let default = backbone::default_weights(env, Fallback::Refused);
+    pub(super) fn rules_out_lora(&self) -> Option<&'static str> {
+        let default = backbone::default_weights();
         let tuned = default.networks().last().map(|network| pretrained_of(&network));
         let cannot_read = tuned
             .zip(self.reading.image_size)
@@ -189,20 +179,12 @@ impl RunConfig {
         self.settings.rules_out_adapters().or(cannot_read.then_some("--image-size"))
     }
 
-    /// Whether the result of a tuning is the mean of the tuned model and the quick one.
-    pub(super) fn averages(&self, spec: &Spec) -> bool {
-        self.settings.resolved_defaults().photos.ensemble || !spec.target().is_class()
-    }
-
     /// The settings that the quick model shares with the tuning.
     pub(super) fn quick_settings(&self) -> SpecBuilder {
         let mut plain = Spec::builder();
-        plain.defaults = self.settings.defaults;
         plain.balance = self.settings.balance;
-        let defaults = self.settings.resolved_defaults().photos;
-        plain.adjust_logits =
-            self.settings.adjust_logits.or((!defaults.adjust_logits).then_some(false));
-        plain.probe_fits = self.settings.probe_fits.or((!defaults.several_probe_fits).then_some(1));
+        plain.adjust_logits = self.settings.adjust_logits;
+        plain.probe_fits = self.settings.probe_fits;
         plain.limit = self.settings.limit;
         plain.crop = self.settings.crop;
         plain.probe_init = self.settings.probe_init;
@@ -233,7 +215,7 @@ mod tests {
         for (side, suits) in [(32, false), (224, true), (300, true), (449, false)] {
             let mut config = RunConfig::default();
             config.reading.image_size = Some(side);
-            assert_eq!(config.rules_out_lora(Env::process()).is_none(), suits, "{side}");
+            assert_eq!(config.rules_out_lora().is_none(), suits, "{side}");
         }
     }
 }

@@ -4,7 +4,7 @@ use super::{fallback::UnlessCancelled as _, request::DataRequest, work::Work};
 use crate::{
     backbone::{FeaturesError, PhotoStorage, pooled::Pooled},
     cache::seen,
-    data::{Data, Hints, PRIVATE, Remark, Source, Turn},
+    data::{Data, Hints, PRIVATE, Remark, Source},
     spec::Spec,
 };
 
@@ -88,7 +88,7 @@ fn as_samples(
 ) -> Result<Data, FeaturesError> {
     let samples = match (spec.form.backbone(), spec.form.frame()) {
         (Some(_), _) if data.backbone().is_some() => data,
-        (Some(backbone), _) => work.features(source, data, backbone, Turn::First)?,
+        (Some(backbone), _) => work.features(source, data, backbone)?,
         (None, Some(frame)) => {
             let photos = work.resize(source, &data, frame, PhotoStorage::of_run(spec))?;
             photos.with_unresized(spec.is_averaged().then_some(data))

@@ -156,7 +156,6 @@ pub(super) fn check_trials(session: &Session<'_>, run: &Run) -> Result<(), SpecA
 pub(super) fn default_loss(
     session: &Session<'_>,
     data: &Data,
-    is_brief: bool,
 ) -> Result<Option<f64>, SpecArgsError> {
     let run = match Spec::builder().check(data.clone()) {
         Ok(run) if folds_used(&run) > 0 => run,
@@ -164,7 +163,7 @@ pub(super) fn default_loss(
     };
     check_trials(session, &run)?;
 
-    let epochs = if is_brief { vec![run.spec.epochs.div_ceil(BRIEF)] } else { lengths(&run, true) };
+    let epochs = [run.spec.epochs.div_ceil(BRIEF)];
     // How many such trials follow is not known, so they have no count.
     let progress = &session.progress;
     let best = best_trial(session.env, &run, &epochs, &session.env.pool(), &|stage, _, _| {
@@ -228,7 +227,6 @@ fn record_findings(run: &mut Run, findings: Option<Findings>) {
     }
 
     if let Some(backbone) = run.spec.form.backbone() {
-        // A run without a record has to keep the id that earlier versions gave it.
         let fit = if run.spec.split_record().is_some() {
             OodDetector::cross_validated
         } else {
@@ -261,7 +259,6 @@ fn is_too_long(Run { spec, data, .. }: &Run) -> bool {
         .form
         .backbone()
         .map_or(1, |_| spec.form.width.div_ceil(Pretrained::DEFAULT.features()));
-    // A run without a record has to keep the id that earlier versions gave it.
     let is_brief = spec.form.backbone().is_some()
         && spec.split_record().is_some()
         && macs <= PHOTO_MACS * u64::from(data.shape().train);

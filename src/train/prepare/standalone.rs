@@ -10,7 +10,7 @@ use super::{
     run_files::{in_classes_of, samples_of},
 };
 use crate::{
-    backbone::{Fallback, FeaturesError},
+    backbone::FeaturesError,
     data::{Data, PRIVATE, Reading, Source, Watch},
     env::Env,
     events::{Event, EventSink, Stage},
@@ -41,7 +41,7 @@ impl RunConfig {
     /// The first invalid file or setting.
     pub fn prepare(&self, sink: &mut dyn EventSink) -> Result<Run, SpecArgsError> {
         let config = self.clone().with_target_in_data()?;
-        let request = Request::new(&config, Fallback::Allowed)?;
+        let request = Request::new(&config)?;
         prepare(&request, &mut Compute::new(Env::process(), &request, sink))
     }
 

@@ -108,7 +108,7 @@ fn read_without_texts(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<
     }
 
     // The width may count the words that a machine without an encoder has read.
-    if settings.resolved_defaults().bag_of_words && text_conflict(settings).is_none() {
+    if text_conflict(settings).is_none() {
         let with_words = read_with_words(request, work).unless_cancelled()?;
         let has_other_inputs = |data: &Data| !data.table().iter().all(Column::reads_text);
         if fits(&with_words) && with_words.as_ref().is_ok_and(has_other_inputs) {
@@ -131,7 +131,7 @@ fn read_without_encoder(
     table: &Data,
 ) -> Result<Data, DataError> {
     let has_other_inputs = !Column::before_texts(table.table()).is_empty();
-    if has_other_inputs && request.settings().resolved_defaults().bag_of_words {
+    if has_other_inputs {
         return read_with_words(request, work);
     }
     read_without_texts(request, work)
@@ -159,7 +159,7 @@ pub(super) fn fetch_encoder(
 ) -> Result<Rows, SpecArgsError> {
     let Some(texts) = table.texts() else { return Ok(Rows { table, encoder: None }) };
     let encoder = typed.unwrap_or_else(|| {
-        let encoder = default_text_encoder(texts, request.settings());
+        let encoder = default_text_encoder(texts);
         if encoder == multilingual_encoder() {
             work.note(format!("many texts are not in English, so the encoder is {MULTILINGUAL_ENCODER} (--features chooses another)"));
         }
@@ -194,7 +194,6 @@ pub(super) fn fetch_encoder(
 /// A thousand inputs of a text that says little would drown the other columns, so trials weigh them. Only the defaults
 /// play a part in that, so equal files give equal data sets.
 pub(super) fn encode(
-    request: &Request<'_>,
     work: &mut dyn Work<'_>,
     Rows { table, encoder }: Rows,
 ) -> Result<Data, SpecArgsError> {
@@ -207,14 +206,13 @@ pub(super) fn encode(
         return Ok(best);
     }
 
-    let is_brief = request.settings().resolved_defaults().brief_text_trials;
-    let Some(mut least) = work.default_loss(&best, is_brief)? else { return Ok(best) };
+    let Some(mut least) = work.default_loss(&best)? else { return Ok(best) };
     for _ in 0..MAX_DAMPINGS {
         for input in &mut inputs[others..] {
             input.deviation *= DAMPING;
         }
         let damped = encoded.with_inputs(inputs.clone())?;
-        match work.default_loss(&damped, is_brief)? {
+        match work.default_loss(&damped)? {
             Some(loss) if loss < least => (best, least) = (damped, loss),
             _ => break,
         }

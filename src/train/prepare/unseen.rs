@@ -114,16 +114,14 @@ pub(super) fn read_to_continue(
     request.hints.ignored = settings.ignore.clone().unwrap_or_default();
 
     let has_record = initial.split_record().is_some();
-    // No run of an earlier version starts from a model with a record.
-    let keeps_id = request.hints.split.is_unrecorded && (!has_record || settings.split.is_some());
-    if keeps_id || !matches!(request.source, Source::Folder { .. } | Source::Csv { .. }) {
+    if !matches!(request.source, Source::Folder { .. } | Source::Csv { .. }) {
         let data = samples_of(work, initial, &request)?;
-        return Ok(compared_by_id(data, initial, keeps_id));
+        return Ok(compared_by_id(data, initial));
     }
 
     // Federated machines have to agree on a spec, whatever their files and caches are.
     let may_compare = has_listed_samples(&initial.data) && !settings.is_federated();
-    if may_compare && initial.split_plan().rule == SplitRule::Ranked && settings.split.is_none() {
+    if may_compare && initial.split_plan().rule == SplitRule::Ranked {
         // On its own files, it keeps its whole test split.
         let plan = SplitPlan::new(SplitRule::Ranked, seen_by(initial, true));
         if let Ok(own) = samples_of(work, initial, &request.with_split(plan)).unless_cancelled()?
@@ -160,10 +158,10 @@ fn own_set(
 }
 
 /// Marks a set whose split is fixed if its test may be too easy. Only the model's own set is known to have unseen test samples.
-fn compared_by_id(data: Data, initial: &Spec, keeps_id: bool) -> Data {
+fn compared_by_id(data: Data, initial: &Spec) -> Data {
     let may_leak = has_seen_files(initial) && (!data.has_id(&initial.data) || may_leak(initial));
     let mut conventions = data.conventions().clone();
-    if !keeps_id && !data.is_drawn() {
+    if !data.is_drawn() {
         conventions.edit(|details| {
             details.split =
                 Some(details.split.take().unwrap_or_default().with_leak(may_leak).into());

@@ -12,7 +12,7 @@ use crate::{
         self, Backbone, EncodedTable, FeaturesError, PhotoStorage, Team, download::FetchError,
         pooled::Pooled,
     },
-    data::{BackboneId, Data, DataError, Fold, Frame, Reading, Source, Turn},
+    data::{BackboneId, Data, DataError, Fold, Frame, Reading, Source},
     env::Env,
     events::{Note, Stage},
     spec::{Features, Run, SpecBuilder},
@@ -148,7 +148,6 @@ pub(crate) trait Work<'a> {
         source: &Source,
         images: Data,
         id: &BackboneId,
-        turn: Turn,
     ) -> Result<Data, FeaturesError>;
 
     /// The table with the features of its free text.
@@ -171,7 +170,7 @@ pub(crate) trait Work<'a> {
     fn forecast_training(&self, blank: &Run, photos: f64, training: Stage);
 
     /// The cross-validated loss of the default recipe on these samples; `None` if they get no trials.
-    fn default_loss(&mut self, data: &Data, is_brief: bool) -> Result<Option<f64>, SpecArgsError>;
+    fn default_loss(&mut self, data: &Data) -> Result<Option<f64>, SpecArgsError>;
 
     /// The run with what its trials find. `settings` are those that built it, and `training` is its stage.
     fn select(

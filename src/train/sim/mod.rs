@@ -24,8 +24,6 @@ use crate::{
 };
 use ceiling::run_ceiling;
 
-#[expect(deprecated, reason = "the old names stay public")]
-pub use crate::compat::deprecated::Rehearsal;
 pub use ceiling::ceiling;
 pub(crate) use ceiling::{EFFICIENCY, likely_speed_up, seats, useful_machines};
 pub use cost_model::CostModel;

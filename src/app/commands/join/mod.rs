@@ -87,7 +87,7 @@ fn run_dry(args: &JoinArgs, job: &Job) -> Result<(), CommandError> {
 
     let env = Env::process();
     check_identity()?;
-    let previews_rooms = job.shares_features(env);
+    let previews_rooms = job.shares_features();
     let budget = job.budget(env, false).map(|budget| Budget { previews_rooms, ..budget });
     dry_run::run(job, &args.node.output, budget, |spec| dry_run::check_for_node(job, spec))
 }

@@ -185,9 +185,11 @@ fn describe(model: &Model) {
     if spec.test_share() == Some(0.0) {
         field("split", "none: it was trained on all samples (--test-share 0), and has no score");
     } else if has_listed_samples(&spec.data) {
-        let share =
-            spec.test_share().map(|share| format!(" --test-share {share}")).unwrap_or_default();
-        field("split", &format!("--split {}{share}", name_of(&spec.split_plan().rule)));
+        let share = spec
+            .test_share()
+            .map(|share| format!(", with --test-share {share}"))
+            .unwrap_or_default();
+        field("split", &format!("{}{share}", name_of(&spec.split_plan().rule)));
     }
     field(
         "layers",

@@ -11,7 +11,8 @@ use crate::{
         },
         view,
     },
-    data::{Data, PRIVATE, Reading, Source, kind_of},
+    backbone::FeaturesError,
+    data::{Data, DataError, PRIVATE, Reading, Source, kind_of},
     env::Env,
     events::{
         EventSink, Note, Topic,
@@ -80,6 +81,13 @@ fn run_of(model: &Model, args: &VerifyArgs, sink: &mut dyn EventSink) -> Result<
         // A project gives the classes of its model other names than their folders have. No tensor depends on them.
         spec.form.classes = SampleForm::of(&data).classes;
     }
+    if !spec.names_data(&data) {
+        return Err(CommandError::Usage(format!(
+            "{}: these files give another data set than it was trained on. Name the very same files, with the same --test-share. \
+             If they are the same, this version reads them in another way: verify the model with the version that trained it",
+            shown_path(&args.model)
+        )));
+    }
     let run = Run::of(spec, data)
         .map_err(|error| CommandError::Usage(format!("{}: {error}", shown_path(&args.model))))?;
     if model.spec.frozen_weights().is_some() {
@@ -142,9 +150,16 @@ fn data_of(
             .with_label_columns(&args.repeated_target.label_columns);
         require_backbone_of_file(model)?;
         let mut work = Compute::for_spec(env, spec, sink).without_index();
-        return Ok(surviving_changes(&mut work, &request.source, |work| {
-            samples_of(work, spec, &request)
-        })?);
+        let read =
+            surviving_changes(&mut work, &request.source, |work| samples_of(work, spec, &request));
+        return match read {
+            Err(FeaturesError::Data(error @ DataError::Table { .. })) => {
+                Err(CommandError::Usage(format!(
+                    "{error}. If an earlier version trained the model on these very files, verify it with that version"
+                )))
+            }
+            read => Ok(read?),
+        };
     }
     local_data(env, &spec.data)?.ok_or_else(|| {
         let model = shown_path(&args.model);

@@ -16,7 +16,7 @@ use super::{
     training::run_name,
 };
 use crate::{
-    backbone::{Fallback, HubFile, NetworkChoice, missing_networks},
+    backbone::{HubFile, NetworkChoice, missing_networks},
     data::{Column, listed_names},
     env::Env,
     model::outputs_in_words,
@@ -184,7 +184,7 @@ pub(super) fn estimate(project: &Project) -> Result<Value, PageError> {
     let (encoder, text_seconds) = project.text_encoding().unzip();
     let seconds = project.estimate_with(text_seconds)?;
 
-    let weights = project.next_weights(Fallback::Refused);
+    let weights = project.next_weights();
     let missing =
         if project.needs_backbone() { missing_networks(env, &weights) } else { Vec::new() };
     let files: Vec<HubFile> = missing.iter().filter_map(HubFile::of).collect();

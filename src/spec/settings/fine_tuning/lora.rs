@@ -1,4 +1,4 @@
-//! Fine-tuning with low-rank adapters (LoRA) beside frozen weights, in its long recipe: for given layers, and federated runs.
+//! Fine-tuning with low-rank adapters (LoRA) beside frozen weights, in the fixed recipe of federated and continued runs.
 
 use super::{Length, Method};
 use crate::{
@@ -7,7 +7,7 @@ use crate::{
     spec::{BRANCHES, SpecBuilder, second_side},
 };
 
-pub(super) const LORA: Method = Method {
+pub(super) const FIXED_LORA: Method = Method {
     groups: |pretrained| pretrained,
     side,
     epochs,

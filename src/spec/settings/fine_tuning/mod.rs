@@ -12,7 +12,7 @@ mod stateless_lora;
 
 use self::{
     full::{CAMERA_SIDE, FULL},
-    lora::LORA,
+    lora::FIXED_LORA,
     short_lora::SHORT_LORA,
     stateless_lora::STATELESS_LORA,
 };
@@ -47,22 +47,21 @@ pub(crate) fn tuning_side(given: &SpecBuilder, side_of_files: usize, photos: u32
 }
 
 fn method(pretrained: Pretrained, given: &SpecBuilder) -> Method {
-    let defaults = given.resolved_defaults().photos;
     // SigLIP is more accurate with Adam, and ViT has not been measured.
     let is_dinov2 = pretrained.encoder().is_some_and(|encoder| encoder.family == Family::Dinov2);
     let is_stateless = match given.optimizer {
         Some(optimizer) => optimizer == Optimizer::Muon && !given.is_federated(),
-        None => defaults.stateless_lora && is_dinov2 && given.factored_moments != Some(true),
+        None => !given.has_fixed_recipe() && is_dinov2 && given.factored_moments != Some(true),
     };
 
     if !pretrained.uses_lora() {
         FULL
     } else if is_stateless {
         STATELESS_LORA
-    } else if defaults.short_lora {
-        SHORT_LORA
+    } else if given.has_fixed_recipe() {
+        FIXED_LORA
     } else {
-        LORA
+        SHORT_LORA
     }
 }
 
@@ -100,7 +99,7 @@ pub(super) fn tuning(given: &SpecBuilder, data: &Data) -> SpecBuilder {
     let (photos, cues) = if is_federated {
         (FEDERATED_PHOTOS, Cues::default())
     } else {
-        (given.limited_shape(data).train, given.cues_of(data))
+        (given.limited_shape(data).train, data.target_cues())
     };
     let pretrained = tuned_network(given);
     let method = method(pretrained, given);

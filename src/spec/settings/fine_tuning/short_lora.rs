@@ -2,7 +2,7 @@
 
 use super::{
     Length, Method,
-    lora::{self, LORA},
+    lora::{self, FIXED_LORA},
 };
 use crate::{ff::Pretrained, spec::SpecBuilder};
 
@@ -13,7 +13,7 @@ pub(super) const SHORT_LORA: Method = Method {
     batch_size: |_| 8,
     max_slowdown: |photos, side| if learns_fast(photos, side) { 2 } else { u16::MAX },
     settings,
-    ..LORA
+    ..FIXED_LORA
 };
 
 /// The pixels of a whole run, as far as the limits on its side and its epochs allow.

@@ -160,7 +160,7 @@ fn read_within(
             return Err(budget.too_short(seconds));
         }
     }
-    tables::encode(request, work, rows)
+    tables::encode(work, rows)
 }
 
 fn announce(config: &RunConfig, work: &dyn Work<'_>, choice: &Choice, remark: &str) -> RunConfig {
@@ -212,8 +212,7 @@ fn measure_costs<'a>(
         )));
     }
     check_resolution(env, request)?;
-    let weights =
-        backbone::resolve(env, &features, request.fallback)?.ok_or(FeaturesError::NothingToTune)?;
+    let weights = backbone::resolve(env, &features)?.ok_or(FeaturesError::NothingToTune)?;
     let reference = backbone::framed(&weights, settings, images);
     if let Some(team) = work.team() {
         team.ask_speeds(env, &reference);
@@ -341,14 +340,15 @@ fn strongest_recipe(
             }
             if job.together <= budget.seconds_left() {
                 let helpers = count_helpers(work, costs, &candidate);
-                // Naming a network would turn it off.
-                let fast_decode =
-                    request.data.hints.fast_decode && candidate.choice.features.is_some();
-                let choice = Choice { fast_decode, ..candidate.choice };
                 let is_handed_over =
                     candidate.tuning.is_some() && helpers > 0 && job.handover < job.together;
                 let handover = is_handed_over.then_some(job.handover);
-                return Ok(Plan { choice, seconds: job.together, helpers, handover });
+                return Ok(Plan {
+                    choice: candidate.choice,
+                    seconds: job.together,
+                    helpers,
+                    handover,
+                });
             }
         }
         least = Some(least.map_or(job.together, |least| least.min(job.together)));

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    backbone::{Fallback, PhotoStorage, framed, least_resolution, resolve},
+    backbone::{PhotoStorage, framed, least_resolution, resolve},
     data::{BackboneId, Data, Frame, counted},
     env::Env,
     spec::{
@@ -61,7 +61,6 @@ pub(crate) struct Choice {
     /// Version 0.6 recorded this instead.
     pub(super) tuned_side: Option<usize>,
     pub(super) epochs: Option<u64>,
-    pub(super) fast_decode: bool,
     pub(super) branches: Option<u16>,
     /// Only in the records of versions 0.6 and 0.7.
     pub(super) first_chapter_steps: Option<u64>,
@@ -81,7 +80,6 @@ impl Choice {
         let tunes = self.tunes || self.tuned_side.is_some();
         settings.tune = unless_typed(tunes.then_some(true), typed.tune);
         settings.epochs = unless_typed(self.epochs, typed.epochs);
-        settings.fast_decode = unless_typed(self.fast_decode.then_some(true), typed.fast_decode);
         settings.branches = unless_typed(self.branches, typed.branches);
         settings.first_chapter_steps =
             unless_typed(self.first_chapter_steps, typed.first_chapter_steps);
@@ -208,7 +206,7 @@ impl Recipe {
         let mut choice = self.choice(default);
         let mut settings = config.settings.clone().or(choice.beyond(config).settings);
         let mut features = settings.features.clone().unwrap_or_else(Features::for_photos);
-        let weights = resolve(env, &features, Fallback::Refused).ok()??;
+        let weights = resolve(env, &features).ok()??;
         let network = weights.networks().last()?;
         let last = pretrained_of(&network);
         let mut typed_sides = settings.resolution.into_iter().chain(config.reading.image_size);

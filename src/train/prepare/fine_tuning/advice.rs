@@ -6,7 +6,7 @@ use super::{
     features_beside,
 };
 use crate::{
-    backbone::{Fallback, MIN_SIGLIP_SIDE, default_weights},
+    backbone::{MIN_SIGLIP_SIDE, default_weights},
     cache::seen,
     data::{BackboneId, MAX_PHOTO_SIDE, PHOTO_SIDE},
     env::Env,
@@ -129,13 +129,8 @@ pub(crate) fn offer(
     if accuracy >= GOOD_ENOUGH || photos < MANY_PHOTOS {
         return None;
     }
-    let seconds = tuning_seconds(
-        env,
-        &default_weights(env, Fallback::Refused),
-        backbone,
-        photos,
-        side_of_files,
-    )? / threads as f64;
+    let seconds =
+        tuning_seconds(env, &default_weights(), backbone, photos, side_of_files)? / threads as f64;
     Some(format!(
         "is likely to do better, with {MANY_PHOTOS} photos or more and a score below {:.0} %. It takes {}",
         100.0 * GOOD_ENOUGH,
@@ -172,13 +167,7 @@ impl QuickRun {
         let (flags, seconds) = if is_imported || side_of_files < MIN_SIGLIP_SIDE {
             (
                 tune.to_owned(),
-                tuning_seconds(
-                    env,
-                    &default_weights(env, Fallback::Refused),
-                    backbone,
-                    training_photos,
-                    side_of_files,
-                )?,
+                tuning_seconds(env, &default_weights(), backbone, training_photos, side_of_files)?,
             )
         } else {
             let each = feature_seconds(env, &siglip().with_side(PHOTO_SIDE), backbone)?;
@@ -239,20 +228,11 @@ impl Verdict {
         let (env, config, spec) = (env.clone(), config.clone(), spec.clone());
         Some(Self::Comparison(Box::new(move |tuned| {
             match quick_accuracy(&env, &config, &spec, threads) {
-                Ok(quick) if config.settings.features.is_none() && lacks_default(&env) => {
-                    comparison(tuned, quick)
-                        + "; without --tune, a better network for the quick model is downloaded"
-                }
                 Ok(quick) => comparison(tuned, quick),
                 Err(why) => format!("the quick model may be better, but could not be tried: {why}"),
             }
         })))
     }
-}
-
-/// Whether the quick model had to make do with the network that was tuned.
-fn lacks_default(env: &Env) -> bool {
-    default_weights(env, Fallback::Allowed) != default_weights(env, Fallback::Refused)
 }
 
 /// Why a tuned model cannot be compared with a quick one.
@@ -267,7 +247,7 @@ enum ComparisonError {
 /// The run that a tuned model's photos give without `--tune`.
 fn quick_twin(env: &Env, config: &RunConfig, tuned: &Spec) -> Result<Run, SpecArgsError> {
     let mut sink = |_: &Event| ();
-    let mut work = Compute::new(env, &Request::new(config, Fallback::Allowed)?, &mut sink);
+    let mut work = Compute::new(env, &Request::new(config)?, &mut sink);
     // The same hints as before find the same entry in the cache.
     let request = DataRequest::from_flags(config, config.init.is_some().then_some(tuned))?;
     let request = request.with_split(seen::with_samples(env, tuned).split_plan());

@@ -6,9 +6,9 @@ use super::freeze_weights;
 use crate::{
     backbone::{FeaturesError, blob_of},
     cache::models::keep_model,
-    data::{BYTE_CLASSES, BackboneId, Baseline, Data, Fold, counted, label::class_sizes},
+    data::{BYTE_CLASSES, BackboneId, Baseline, Data, Fold, label::class_sizes},
     env::{Cancelled, Env},
-    events::{Note, Stage, Topic},
+    events::Stage,
     ff::Inline,
     model::{
         Fit, Model, ModelError, QuickTrial, RecordedProbabilities, leaves_choice_open, renew_start,
@@ -54,8 +54,7 @@ pub(in crate::train::prepare) fn add_to(
     let quick = quick_run(session, config, features)?;
     let pool = session.env.pool();
     let watch = session.stage_watch();
-    let epochs = epochs_for_margin(config, &tuning, &quick);
-    let (trial, validation) = match validate(session.env, &quick, &fold, epochs, &pool, &watch) {
+    let (trial, validation) = match validate(session.env, &quick, &fold, None, &pool, &watch) {
         Ok(validated) => validated,
         Err(error) => return do_without(session, error, tuning, weights),
     };
@@ -77,11 +76,10 @@ pub(in crate::train::prepare) fn add_to(
         Ok(model) => model,
         Err(error) => return do_without(session, error, tuning, weights),
     };
-    let validation = config.averages(&quick.spec).then_some(&validation);
     let file = model
-        .to_baseline_file(session.env, &quick.data, None, validation, records_all(config, &quick))
+        .to_baseline_file(session.env, &quick.data, None, Some(&validation), records_all(&quick))
         .map_err(not_kept)?;
-    let tuning = record(session, config, tuning, &quick, fold, &file, Some(trial))?;
+    let tuning = record(session, tuning, &quick, fold, &file, Some(trial))?;
     freeze_weights(session, tuning, weights)
 }
 
@@ -121,7 +119,7 @@ pub(in crate::train::prepare) fn hold_out_for_calibration(mut run: Run) -> Resul
     {
         return Ok(run);
     }
-    if let Some(Fold { held_out, .. }) = validation_fold(spec, data, true) {
+    if let Some(Fold { held_out, .. }) = validation_fold(spec, data) {
         let mut validated = with_validation(spec.clone(), held_out.len());
         validated.edit(|extensions| extensions.held_out = held_out);
         if !validated.is_too_long() {
@@ -131,17 +129,9 @@ pub(in crate::train::prepare) fn hold_out_for_calibration(mut run: Run) -> Resul
     renew_start(run)
 }
 
-/// The epochs of the tuning, if it is granted a [`margin`].
-pub(super) fn epochs_for_margin(config: &RunConfig, tuning: &Run, quick: &Run) -> Option<u64> {
-    let has_margin =
-        config.settings.resolved_defaults().photos.tuning_margin && !quick.spec.is_balanced();
-    has_margin.then_some(tuning.spec.epochs)
-}
-
 /// Caches `file` and names it in the spec. It has the quick model, or without a `trial` the inputs of its fit.
 pub(super) fn record(
     session: &Session<'_>,
-    config: &RunConfig,
     mut tuning: Run,
     quick: &Run,
     Fold { held_out, .. }: Fold,
@@ -150,15 +140,6 @@ pub(super) fn record(
 ) -> Result<Run, FeaturesError> {
     let Some(backbone) = quick.data.backbone().cloned() else { return Ok(tuning) };
     record_seen(session.env, quick);
-    let is_averaged = config.averages(&quick.spec);
-    if leaves_choice_open(held_out.len()) && !is_averaged {
-        let photos = counted(held_out.len(), "validation photo");
-        let message = format!(
-            "{photos} cannot tell whether tuning helps; both models are kept, so that you can compare them on more photos"
-        );
-        let headline = "too few photos to pick a model; try both: `ffp2p export --which`";
-        session.note(Note::new(message).headline(Topic::Warning, headline));
-    }
 
     let id = BackboneId::of(file);
     keep_model(session.env, blob_of(&id), file).map_err(not_kept)?;
@@ -177,20 +158,17 @@ pub(super) fn record(
         correct,
         margin,
         is_late,
-        is_averaged,
-        keeps_calibrations: config.settings.resolved_defaults().whole_ensembles
-            && quick.spec.target().needs_validation(),
-        records_all: records_all(config, quick),
+        is_averaged: true,
+        keeps_calibrations: quick.spec.target().needs_validation(),
+        records_all: records_all(quick),
     };
     tuning.spec.edit(|extensions| extensions.baseline = Some(Box::new(baseline)));
     Ok(tuning)
 }
 
 /// Whether the quick model's file needs more than its usual record of the test photos.
-fn records_all(config: &RunConfig, Run { spec, data, .. }: &Run) -> bool {
-    config.settings.resolved_defaults().whole_ensembles
-        && config.averages(spec)
-        && RecordedProbabilities::is_partial(data.test_split().count(), spec.network.classes)
+fn records_all(Run { spec, data, .. }: &Run) -> bool {
+    RecordedProbabilities::is_partial(data.test_split().count(), spec.network.classes)
 }
 
 pub(super) fn not_kept(error: impl std::error::Error) -> FeaturesError {
@@ -271,8 +249,8 @@ fn flawless_photos(env: &Env, quick: &Run, pool: &Pool) -> Result<Option<usize>,
 }
 
 /// The photos that compare the two models; `None` if the tuning is too small to hold any out.
-pub(super) fn validation_fold(tuning: &Spec, features: &Data, is_averaged: bool) -> Option<Fold> {
-    held_out_fold(tuning, features, is_averaged).filter(|fold| {
+pub(super) fn validation_fold(tuning: &Spec, features: &Data) -> Option<Fold> {
+    held_out_fold(tuning, features, true).filter(|fold| {
         let network = with_validation(tuning.clone(), fold.held_out.len()).network;
         fold.learnt.len() >= network.batch_size && network.check().is_ok()
     })
@@ -284,7 +262,7 @@ fn with_validation(mut spec: Spec, photos: usize) -> Spec {
     spec
 }
 
-/// The right answers by which the tuned model may trail, and still be the result.
+/// The right answers by which the tuned model may trail, and still be the result. Only stored runs of version 0.6 have it.
 fn margin(photos: usize, correct: usize, epochs: u64) -> Option<usize> {
     const MANY_PHOTOS: usize = 200;
     const USUAL_MIN_EPOCHS: u64 = 3;

@@ -10,7 +10,7 @@ use ffp2p_proto::MAX_FIT_BYTES;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    baseline::{do_without, epochs_for_margin, held_out_fold, not_kept, record, train, validate},
+    baseline::{do_without, held_out_fold, not_kept, record, train, validate},
     freeze_weights,
 };
 use crate::{
@@ -44,20 +44,15 @@ struct Header {
     /// The spec of the quick run, before its trials.
     spec: String,
     groups: Vec<u32>,
+    /// Only in the stored runs of version 0.6.
     epochs_for_margin: Option<u64>,
 }
 
 /// Whether the quick model is fitted late. With few validation photos, it decides whether there is a tuning at all.
-pub(in crate::train::prepare) fn applies(
-    RunConfig { settings, .. }: &RunConfig,
-    features: &Data,
-    fold: &Fold,
-) -> bool {
+pub(in crate::train::prepare) fn applies(features: &Data, fold: &Fold) -> bool {
     let bytes = features.sample_count() as u64 * features.shape().values() as u64;
-    let is_default =
-        settings.resolved_defaults().photos.late_fit && !leaves_choice_open(fold.held_out.len());
     // The rest is left for the header.
-    bytes <= MAX_FIT_BYTES / 8 * 7 && settings.late_fit.unwrap_or(is_default)
+    bytes <= MAX_FIT_BYTES / 8 * 7 && !leaves_choice_open(fold.held_out.len())
 }
 
 /// The tuning with the inputs of its quick model, and its frozen weights.
@@ -75,8 +70,8 @@ pub(in crate::train::prepare) fn add_to(
     check_memory(session.env, &quick)?;
     check_trials(session, &quick)?;
 
-    let inputs = encode(&quick, epochs_for_margin(config, &tuning, &quick)).map_err(not_kept)?;
-    let run = record(session, config, tuning.clone(), &quick, fold, &inputs, None)?;
+    let inputs = encode(&quick).map_err(not_kept)?;
+    let run = record(session, tuning.clone(), &quick, fold, &inputs, None)?;
     let run = freeze_weights(session, run, weights)?;
     if session.trusted_team().is_some_and(Team::has_room)
         || computed_baseline(session.env, &run.spec).is_some()
@@ -94,13 +89,13 @@ pub(in crate::train::prepare) fn add_to(
     }
 }
 
-fn encode(
-    Run { spec, data, .. }: &Run,
-    epochs_for_margin: Option<u64>,
-) -> serde_json::Result<Vec<u8>> {
+fn encode(Run { spec, data, .. }: &Run) -> serde_json::Result<Vec<u8>> {
     let spec = serde_json::to_string(spec)?;
-    let mut file =
-        serde_json::to_vec(&Header { spec, groups: data.groups().to_vec(), epochs_for_margin })?;
+    let mut file = serde_json::to_vec(&Header {
+        spec,
+        groups: data.groups().to_vec(),
+        epochs_for_margin: None,
+    })?;
     file.push(b'\n');
     for split in [data.train_split(), data.test_split()] {
         for row in split.read(0..split.count()).rows() {

@@ -14,8 +14,8 @@ use super::{
     work::Work,
 };
 use crate::{
-    backbone::{self, Backbone, Fallback, FeaturesError, PhotoStorage},
-    data::{BackboneId, Data, Frame, Turn},
+    backbone::{self, Backbone, FeaturesError, PhotoStorage},
+    data::{BackboneId, Data, Frame},
     env::Env,
     events::Stage,
     ff::Pretrained,
@@ -43,8 +43,7 @@ impl Tuned {
 
 /// The last network of those that the flags mean which can be tuned.
 pub(super) fn choose_network(env: &Env, request: &Request<'_>) -> Result<Tuned, FeaturesError> {
-    let networks =
-        request.config.networks(env, request.fallback)?.ok_or(FeaturesError::NothingToTune)?;
+    let networks = request.config.networks(env)?.ok_or(FeaturesError::NothingToTune)?;
     let tunable = networks
         .networks()
         .filter_map(|weights| Some((pretrained_of(&weights).for_tuning()?, weights)));
@@ -149,7 +148,7 @@ pub(super) fn begin_with_quick_model(
     features: Data,
 ) -> Result<Run, SpecArgsError> {
     let config = request.config;
-    match baseline::validation_fold(&tuning.spec, &features, config.averages(&tuning.spec)) {
+    match baseline::validation_fold(&tuning.spec, &features) {
         Some(fold) => work.add_quick_model(config, tuning, features, fold, &network.weights),
         None => work.freeze_weights(tuning, &network.weights),
     }
@@ -166,7 +165,7 @@ pub(super) fn begin_without_quick_model(
         return work.freeze_weights(tuning, weights);
     }
     if request.settings().features.is_none()
-        && let Some(flag) = request.config.rules_out_lora(work.env())
+        && let Some(flag) = request.config.rules_out_lora()
     {
         work.note(format!(
             "with this {flag} and no --features, {} is tuned instead of DINOv2 with LoRA, and is the result even if the quick model is better",
@@ -190,12 +189,12 @@ pub(crate) fn features_beside(
     settings.features = asked.cloned();
     settings.jpeg_photos = Some(tuned.quick_backbone().is_some_and(BackboneId::is_jpeg));
     settings.resolution = tuned.quick_backbone().and_then(resolution_of);
-    let weights = backbone::backbone_for(work.env(), asked, &settings, &images, Fallback::Allowed)?
+    let weights = backbone::backbone_for(work.env(), asked, &settings, &images)?
         .ok_or(FeaturesError::NothingToTune)?;
     let settings = photos::choose_framing(work, &request.source, &images, &weights, &settings)?;
 
     let id = backbone::framed(&weights, &settings, &images);
-    work.features(&request.source, images, &id, Turn::First)
+    work.features(&request.source, images, &id)
 }
 
 /// `weights`, at the side at which they profile photos.
