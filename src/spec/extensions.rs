@@ -375,9 +375,15 @@ impl SpecBuilder {
 
         // What an initial model has recorded still holds, so lists are added to.
         let mut declared = hints.declared;
-        declared.categorical.extend(self.categorical.iter().flatten().cloned());
-        declared.categorical.sort();
-        declared.categorical.dedup();
+        let lists = [
+            (&mut declared.categorical, &self.categorical),
+            (&mut declared.numeric, &self.numeric),
+        ];
+        for (known, named) in lists {
+            known.extend(named.iter().flatten().cloned());
+            known.sort();
+            known.dedup();
+        }
         for list in self.missing.iter().flatten() {
             declared.add_missing(list);
         }

@@ -188,10 +188,10 @@ fn a_series_is_scored_on_its_latest_rows() {
         last(outcome, "final-metrics")["test"]["metrics"]["r2"].clone()
     };
 
-    let between = run(folder, &format!("{TRAIN} --data=t.csv --epochs=20"));
-    assert!(warnings(&between).contains("`date`") && r2(&between).as_f64() > Some(0.8));
-    let later = run(folder, &format!("{TRAIN} --data=t.csv --epochs=20 --time-column=date"));
-    assert!(!warnings(&later).contains("neighbours") && r2(&later).as_f64() < Some(0.0));
+    let between = run(folder, &format!("{TRAIN} --data=t.csv --epochs=20 --time-column=none"));
+    assert!(r2(&between).as_f64() > Some(0.8));
+    let later = run(folder, &format!("{TRAIN} --data=t.csv --epochs=20"));
+    assert!(later.out.contains("the latest by `date`") && r2(&later).as_f64() < Some(0.0));
     assert!(warnings(&later).contains("too narrow"), "{}", later.out);
     assert_eq!(r2(&later), metric(folder, "t.csv", "r2"));
 }

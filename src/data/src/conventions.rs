@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     backbone_id::BackboneId,
+    column::facts::ColumnFacts,
     label::Label,
     picture::tones::{Tones, Window},
     shape::SampleKind,
@@ -119,6 +120,9 @@ pub struct Details {
     /// The columns whose training cells had a percent sign.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub percentages: Vec<String>,
+    /// What else new rows are converted by.
+    #[serde(skip_serializing_if = "ColumnFacts::is_empty")]
+    pub columns: ColumnFacts,
     /// The network that turns the free text of a table into features.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub text_encoder: Option<BackboneId>,
@@ -164,6 +168,7 @@ static NO_DETAILS: Details = Details {
     has_decimal_comma: false,
     unordered_dates: Vec::new(),
     percentages: Vec::new(),
+    columns: ColumnFacts::NONE,
     text_encoder: None,
     frozen: None,
     baseline: None,

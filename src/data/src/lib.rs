@@ -33,7 +33,7 @@ mod summary;
 pub mod text;
 
 pub use backbone_id::BackboneId;
-pub use column::Column;
+pub use column::{Column, facts::ColumnFacts};
 pub use conventions::Conventions;
 pub use error::DataError;
 pub use file_type::Form;

@@ -224,6 +224,9 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
                 # scikit-learn's users split the samples themselves. A sweep has to compare its runs.
                 defaults = {"test_share": 0} if vary is None else {}
                 settings = {**defaults, **samples.with_names(settings), **named}
+                if samples.photos is None:
+                    # Whoever hands over a column of numbers means it as an input.
+                    settings["numeric"] = [*settings.get("numeric", []), "*"]
             elif y is None:
                 settings["data"] = os.path.expanduser(X)
             else:

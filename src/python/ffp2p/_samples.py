@@ -23,7 +23,7 @@ TABLE = "table.parquet"
 PHOTOS = "photos"
 FILLER = "ffp2p filler"
 PEEKED_ROWS = 10_000
-COLUMN_SETTINGS = ("categorical", "ignore", "text", "time_column", "group_by")
+COLUMN_SETTINGS = ("categorical", "numeric", "ignore", "text", "time_column", "group_by")
 
 
 def is_path(X: object) -> bool:

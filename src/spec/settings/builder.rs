@@ -164,6 +164,7 @@ macro_rules! builder {
                     goodness_head: contrast.goodness_head.then_some(true),
                     limit: spec.named_settings().limit,
                     categorical: None,
+                    numeric: None,
                     missing: None,
                     label_separator: None,
                     time_column: None,

@@ -34,6 +34,10 @@ macro_rules! settings_table {
                 /// Separate their names with commas, or repeat the flag.
                 categorical(COLUMNS): Vec<String>, rule: "those of words, and those that the file declares";
 
+                /// Read these columns as measurements, even if they look like row numbers, ids or codes.
+                /// For the target, it says that a number such as -999 is real. `*` keeps every input that has only numbers.
+                numeric(COLUMNS): Vec<String>, rule: "those of numbers, unless they are named like an id or count the rows";
+
                 /// Values that mean "missing", such as `-999`, or `price=0` for one column.
                 /// Repeat the flag, or separate them with commas; between digits, a comma also needs a space. A row whose target is
                 /// missing is left out. `tags=` says that an empty cell of labels is missing.
@@ -45,7 +49,8 @@ macro_rules! settings_table {
 
                 /// The column of dates or numbers that orders the rows in time.
                 /// The latest rows are then the test split, and trials are validated on rows that are later than those they learn.
-                time_column(COLUMN): String, rule: "none: rows are held out at random";
+                /// With `none`, rows are held out at random.
+                time_column(COLUMN): String, rule: "one by which neighbours have nearly the same target";
 
                 /// The decimal mark in numbers such as `1.250`, where no cell of their column decides.
                 decimal(NAME): spec::DecimalMark, rule: "that of the other columns; beside a currency, three digits are usually thousands";
@@ -77,7 +82,7 @@ macro_rules! settings_table {
 
                 /// Keep the samples of one patient or subject on one side of every split.
                 /// A column of the table or of the list of labels; `folder` for the folders within a class; `name` for the start
-                /// of the file names; or `none`.
+                /// of the file names; `neighbours` for blocks of consecutive rows; or `none`.
                 group_by(SOURCE): spec::GroupBy, rule: "what is named like `patient_7`";
 
                 /// How to read dates such as `03/04/2024`, where no cell of their column decides.

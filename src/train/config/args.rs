@@ -28,7 +28,7 @@ const DATA: &str = "Data and length (part of the spec)";
 const HIDDEN: [&str; 1] = ["probe_fits"];
 
 /// The keys of a spec file that take one value or a list, of texts or numbers.
-const LISTS: [&str; 2] = ["missing", "categorical"];
+const LISTS: [&str; 3] = ["missing", "categorical", "numeric"];
 
 macro_rules! parser {
     (NAME, $type:ty) => {

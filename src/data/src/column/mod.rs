@@ -11,7 +11,9 @@
 //! with an input of its own. Those are centred, and share one deviation, so that they keep their proportions.
 
 pub(crate) mod dates;
+pub(crate) mod facts;
 pub mod json;
+pub(crate) mod moment;
 pub(crate) mod words;
 
 use std::ops::RangeInclusive;

@@ -123,7 +123,7 @@ pub(crate) fn missing_shards<'a>(files: impl Iterator<Item = &'a Path>) -> Optio
     }
     let ((table, count), here) = found.into_iter().find(|((_, count), here)| here < count)?;
     Some(format!(
-        "only {here} of the {count} shards of `{}` are read (put all into one folder, and name that)",
+        "only {here} of the {count} shards of `{}` are here (put all into one folder and name that, or name a single file)",
         shown(table)
     ))
 }

@@ -123,7 +123,7 @@ impl Source {
         let reason = match self {
             Self::Csv { .. } => return Ok(()),
             Self::Folder { .. }
-                if declared.categorical.is_empty() && declared.time_column.is_none() =>
+                if declared.categorical.is_empty() && declared.clock().is_none() =>
             {
                 return Ok(());
             }

@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     columns::{flag, is_withheld},
-    doubts::{odd_label, spike, unlabelled_run},
+    doubts::{Spike, odd_label, unlabelled_run},
     joined::Joining,
     names::MAX_LABEL,
     targets::{MAX_LABELS, MAX_TARGET_BYTES, Targets, Task},
+    vocabulary::loose_name,
 };
 use crate::{
     conventions::Details,
     limits::memory,
-    source::{hints::Hints, remark::Remark},
+    source::{hints::Hints, reading::Reading, remark::Remark},
     text::{composed, shown, thousands},
 };
 
@@ -150,10 +151,24 @@ impl Collector {
         Ok(())
     }
 
-    /// Warnings about the targets of `column`, which has this form.
-    pub(crate) fn doubts(&self, form: &TargetForm, column: &str, test_only: bool) -> Vec<Remark> {
-        let mut doubts = Vec::from_iter(spike(self.numbers.clone(), column));
-        if !test_only {
+    /// Warnings about the targets of `column`, which has this form. Fails if a number is probably a code.
+    pub(crate) fn doubts(
+        &self,
+        form: &TargetForm,
+        column: &str,
+        reading: &Reading,
+        hints: &Hints,
+    ) -> Result<Vec<Remark>, String> {
+        let mut doubts = Vec::new();
+        let is_declared =
+            hints.declared.numeric.iter().any(|name| loose_name(name) == loose_name(column));
+        if let Some(spike) = Spike::among(self.numbers.clone()).filter(|_| !is_declared) {
+            if spike.is_likely_code && !hints.tests_model() {
+                return Err(spike.refusal(column));
+            }
+            doubts.push(spike.warning(column));
+        }
+        if !reading.test_only {
             let starts = [&0].into_iter().chain(&self.ends);
             let sizes = Vec::from_iter(starts.zip(&self.ends).map(|(start, end)| end - start));
             doubts.extend(unlabelled_run(&sizes, column));
@@ -163,7 +178,7 @@ impl Collector {
                 doubts.extend(odd.or_else(|| are_single.then(|| SINGLE_LABELS.to_owned())));
             }
         }
-        doubts.into_iter().map(Remark::Doubt).collect()
+        Ok(doubts.into_iter().map(Remark::Doubt).collect())
     }
 
     /// The names of the labels, or that of the `column` of numbers, and the targets in the order of their arrival.

@@ -15,6 +15,9 @@ const MIN_RECURRING: usize = 3;
 /// Different codes at one end of a range, as 98 and 99, at most.
 const MAX_CODES: usize = 3;
 
+/// The last value of a tail that just reaches below zero is rarer than one in so many.
+const SAMPLES_PER_CODE: usize = 50;
+
 /// A spike's distance is compared with the span of the nearest quarter of the other values, and at least of so many.
 const MIN_NEAREST: usize = 10;
 
@@ -35,34 +38,71 @@ pub(crate) fn placeholder_warning(split: &str) -> Remark {
     ))
 }
 
-/// Warns of a value that recurs far from all others, or as the only negative one. Codes for "missing" do that.
-pub(super) fn spike(mut numbers: Vec<f64>, column: &str) -> Option<String> {
-    numbers.sort_unstable_by(f64::total_cmp);
-    let mut values = Vec::from_iter(numbers.chunk_by(|one, other| one == other));
-    let found = spike_at_start(&values).or_else(|| {
-        values.reverse();
-        spike_at_start(&values)
-    })?;
-    let (value, samples, column) = (found[0], counted(found.len(), "sample"), shown(column));
-    Some(format!(
-        "`{column}` is {value} in {samples}, apart from all other values, and is learnt as such (if it means \
-         \"missing\", give --missing '{column}={value}')"
-    ))
+/// A value that recurs far from all others, or as the only negative one. Codes for "missing" do that.
+pub(super) struct Spike {
+    value: f64,
+    samples: usize,
+    /// Otherwise it may well be real, as a price of 0 or the limit of an insurance is.
+    pub(super) is_likely_code: bool,
 }
 
-/// `values` are sorted, and each has all its occurrences.
-fn spike_at_start<'a>(values: &[&'a [f64]]) -> Option<&'a [f64]> {
-    for codes in 1..=MAX_CODES {
-        let [spike, nearest, others @ ..] = values.get(codes - 1..)? else { return None };
-        let further =
-            others.get((others.len() / 4).max(MIN_NEAREST)).or(others.get(1..)?.last())?;
-        let is_far = (spike[0] - nearest[0]).abs() > 2.0 * (nearest[0] - further[0]).abs();
-        let is_only_negative = spike[0] < 0.0 && nearest[0] >= 0.0 && others.len() > MIN_NEAREST;
-        if spike.len() >= MIN_RECURRING && (is_far || is_only_negative) {
-            return Some(spike);
-        }
+impl Spike {
+    pub(super) fn among(mut numbers: Vec<f64>) -> Option<Self> {
+        numbers.sort_unstable_by(f64::total_cmp);
+        let mut values = Vec::from_iter(numbers.chunk_by(|one, other| one == other));
+        let low = Self::at_start(&values, numbers.len());
+        values.reverse();
+        let both = [Self::at_start(&values, numbers.len()), low];
+        both.into_iter().flatten().max_by_key(|spike| spike.is_likely_code)
     }
-    None
+
+    /// `values` are sorted, and each has all its occurrences.
+    fn at_start(values: &[&[f64]], all: usize) -> Option<Self> {
+        for codes in 1..=MAX_CODES {
+            let [spike, nearest, others @ ..] = values.get(codes - 1..)? else { return None };
+            let further =
+                others.get((others.len() / 4).max(MIN_NEAREST)).or(others.get(1..)?.last())?;
+            let (value, samples) = (spike[0], spike.len());
+            let gap = (value - nearest[0]).abs();
+            let is_far = gap > 2.0 * (nearest[0] - further[0]).abs();
+            let is_only_negative = value < 0.0 && nearest[0] >= 0.0 && others.len() > MIN_NEAREST;
+            if samples < MIN_RECURRING || !(is_far || is_only_negative) {
+                continue;
+            }
+
+            let is_remote = gap > 2.0 * (nearest[0] - others.last()?[0]).abs();
+            let digits = value.to_string().replace('.', "");
+            let is_nines =
+                digits.len() > 1 && digits[..digits.len() - 1].bytes().all(|digit| digit == b'9');
+            let is_likely_code = if value < 0.0 {
+                is_far || samples * SAMPLES_PER_CODE >= all
+            } else {
+                value > nearest[0] && value > 0.0 && (is_nines || is_remote)
+            };
+            return Some(Self { value, samples, is_likely_code });
+        }
+        None
+    }
+
+    fn in_words(&self, column: &str) -> String {
+        let (column, samples) = (shown(column), counted(self.samples, "sample"));
+        format!("`{column}` is {} in {samples}, apart from all other values", self.value)
+    }
+
+    pub(super) fn warning(&self, column: &str) -> String {
+        let (finding, column, value) = (self.in_words(column), shown(column), self.value);
+        format!(
+            "{finding}, and counts as such (if it means \"missing\", give --missing '{column}={value}')"
+        )
+    }
+
+    pub(super) fn refusal(&self, column: &str) -> String {
+        let (finding, column, value) = (self.in_words(column), shown(column), self.value);
+        format!(
+            "{finding}; if that means \"missing\", give --missing '{column}={value}', and if it is a real value, \
+             --numeric '{column}'"
+        )
+    }
 }
 
 /// Warns of a long run of samples without labels, which nobody may have looked at. `sizes` count each sample's labels.

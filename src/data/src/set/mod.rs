@@ -559,7 +559,7 @@ impl Data {
     pub fn folds(&self, count: usize) -> Folds {
         let labels = self.train_split().labels();
         match self.groups.get(..labels.len()) {
-            Some(ranks) if self.conventions.details().declared.time_column.is_some() => {
+            Some(ranks) if self.conventions.details().declared.clock().is_some() => {
                 folds_in_time(ranks, count).unwrap_or_else(|| folds(labels, ranks, count))
             }
             Some(groups) => folds(labels, groups, count),

@@ -13,13 +13,16 @@ pub struct Declarations {
     /// The columns whose cells are names, even if they look like numbers or dates.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub categorical: Vec<String>,
+    /// The columns whose cells are measurements, even if they look like ids or codes. `*` is every input that has numbers.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub numeric: Vec<String>,
     /// The cells that stand for an unknown value, each as `VALUE` or `COLUMN=VALUE`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<String>,
     /// What stands between the labels in a cell; `none` if a cell is one label.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub label_separator: Option<String>,
-    /// The column that orders the rows in time.
+    /// The column that orders the rows in time, named or found. `none` says that there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time_column: Option<String>,
     /// The decimal mark of the columns whose cells do not show it.
@@ -27,9 +30,13 @@ pub struct Declarations {
     pub decimal: Option<DecimalMark>,
 }
 
+/// In [`Declarations::numeric`].
+pub(crate) const EVERY_COLUMN: &str = "*";
+
 impl Declarations {
     pub(crate) const NONE: Self = Self {
         categorical: Vec::new(),
+        numeric: Vec::new(),
         missing: Vec::new(),
         label_separator: None,
         time_column: None,
@@ -50,6 +57,11 @@ impl Declarations {
         }
         self.missing.sort();
         self.missing.dedup();
+    }
+
+    /// The column that orders the rows in time, if there is one.
+    pub(crate) fn clock(&self) -> Option<&str> {
+        self.time_column.as_deref().filter(|name| *name != "none")
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -7,6 +7,7 @@ use super::{
     declarations::Declarations,
 };
 use crate::{
+    column::facts::ColumnFacts,
     conventions::Details,
     label::targets::Task,
     picture::tones::Tones,
@@ -53,6 +54,8 @@ pub struct Hints {
     pub unordered_dates: Vec<String>,
     /// The columns whose training cells had a percent sign.
     pub percentages: Vec<String>,
+    /// What else the training has recorded of its columns.
+    pub columns: ColumnFacts,
     /// How the set is split.
     pub split: SplitPlan,
     /// Whether a table's inputs are those of an initial model, so that a remark names what they leave out.
@@ -109,6 +112,7 @@ impl Hints {
             group_by: self.group_by.or_else(|| details.group_by.clone()),
             unordered_dates: details.unordered_dates.clone(),
             percentages: details.percentages.clone(),
+            columns: details.columns.clone(),
             declared: details.declared.clone(),
             has_decimal_comma: details.has_decimal_comma,
             ..self

@@ -83,7 +83,7 @@ pub(super) fn list(
     let (names, targets) = match &set.target {
         Some(target) => {
             let (names, targets) =
-                collect(target, &set.classes, &images, reading, &mut set.remarks)
+                collect(target, &set.classes, &images, reading, hints, &mut set.remarks)
                     .map_err(|reason| DataError::refused(&path, reason))?;
             (names, Some(targets))
         }
@@ -112,13 +112,14 @@ fn collect(
     cells: &[String],
     images: &[ListedFile<()>],
     reading: &Reading,
+    hints: &Hints,
     remarks: &mut Vec<Remark>,
 ) -> Result<(Vec<String>, Targets), String> {
     let mut collector = Collector::new(&target.form)?;
     for image in images {
         collector.push(SampleTarget::from_cell(&cells[image.class]))?;
     }
-    remarks.extend(collector.doubts(&target.form, &target.column, reading.test_only));
+    remarks.extend(collector.doubts(&target.form, &target.column, reading, hints)?);
     collector.finish(&target.column, reading.test_only)
 }
 

@@ -40,6 +40,7 @@ pub(super) struct Columns {
     /// Those of the unread columns that hold photos too.
     pub(super) other_photos: Vec<String>,
     pub(super) remarks: Vec<String>,
+    pub(super) zones: BTreeMap<String, String>,
 }
 
 impl Columns {
@@ -98,6 +99,11 @@ pub(super) fn choose(
         if let Some(reason) = declared::apply_zone(leaf, arrow, about(&field.name), keeps_types) {
             let name = shown(&field.name);
             columns.remarks.push(format!("the times of `{name}` are read in UTC ({reason})"));
+        }
+        if let Kind::Timestamp { zone: Some(zone), .. } = &leaf.kind
+            && let Some(name) = zone.iana_name()
+        {
+            columns.zones.insert(field.name.trim().to_owned(), name.to_owned());
         }
         if keeps_types {
             declared::apply(leaf, arrow, about(&field.name));

@@ -16,7 +16,7 @@ mod tests;
 mod thrift;
 pub(crate) mod writer;
 
-use std::{fs::File, io, path::Path, sync::Arc};
+use std::{collections::BTreeMap, fs::File, io, path::Path, sync::Arc};
 
 use self::{
     columns::{Cells, Columns},
@@ -106,6 +106,11 @@ impl ParquetFile {
     /// The columns whose type is declared.
     pub(crate) fn types(&self) -> impl Iterator<Item = (usize, ColumnType)> {
         self.columns.types.iter().copied()
+    }
+
+    /// The names of the time zones that columns have, by those of the columns.
+    pub(crate) fn zones(&self) -> &BTreeMap<String, String> {
+        &self.columns.zones
     }
 
     /// Names the columns that have no form as text, and those whose zone is not used.

@@ -10,10 +10,7 @@ use crate::{
     split::{
         Fingerprint, Sample,
         division::{
-            Division, Splitter,
-            record::SplitRecord,
-            repeats::join_repeats,
-            seen::{Capacity, Identity},
+            Division, Splitter, record::SplitRecord, repeats::join_repeats, seen::Capacity,
             similar_texts,
         },
         fingerprint, interleave,
@@ -117,10 +114,6 @@ impl<'a> DividedRows<'a> {
     /// Whether some rows are equal in these inputs, and may have been parted.
     pub(super) fn has_repeats(&self, inputs: &[Column], hints: &Hints) -> bool {
         self.rows.repeats(inputs, hints).is_some()
-    }
-
-    pub(super) fn identities(&self) -> &[Identity] {
-        &self.rows.identities.by_row
     }
 
     /// The record for the spec, and the fingerprints of the training rows for the cache.

@@ -1,23 +1,27 @@
 //! Encodes rows as network inputs. An unreadable cell counts as missing, and is reported.
 
-use std::{cmp::Reverse, collections::HashMap};
+use std::{cmp::Reverse, collections::BTreeSet};
 
 use super::{
     dialect::account::Tally,
-    inputs::spelling::{Scale, date_order},
+    inputs::{
+        categories::{Categories, yes_or_no},
+        moments::Moments,
+        spelling::Scale,
+    },
     sheet::Sheet,
 };
 use crate::{
     column::{Column, dates::DatePart, words::words_in},
     error::DataError,
-    label::vocabulary::count_filled,
+    label::vocabulary::{count_filled, is_spreadsheet_error},
     limits::threads,
     source::{
         hints::Hints,
         remark::{Remark, others},
     },
     summary::{counted, listed_names},
-    text::{folded, shown},
+    text::shown,
 };
 
 /// Characters of a cell that a message quotes.
@@ -25,6 +29,9 @@ const MAX_QUOTED: usize = 40;
 
 /// A number is lost if it lies beyond the range of its inputs by this share of that range.
 const CLIPPED: f64 = 0.05;
+
+/// So many filled cells may all be of new categories by chance.
+const FEW_CELLS: usize = 4;
 
 /// A sheet, and the columns that the inputs come from.
 pub(super) struct Encoder<'a> {
@@ -43,19 +50,11 @@ struct EncodedColumn<'a> {
 #[derive(Clone)]
 enum Kind {
     Numbers(Scale),
-    Date(DatePart),
-    Categories(Categories),
+    Date(DatePart, Moments),
+    /// With the bytes of a row that has none of them.
+    Categories(Categories, Vec<u8>),
     Words,
     FreeText,
-}
-
-/// The positions of a column's categories, as they are spelt and without case.
-#[derive(Clone)]
-struct Categories {
-    exact: HashMap<String, usize>,
-    folded: HashMap<String, usize>,
-    /// The bytes of a row that has none of them.
-    absent: Vec<u8>,
 }
 
 /// A cell that could not be read.
@@ -79,42 +78,107 @@ fn quoted(sheet: &Sheet, row: usize, column: usize) -> String {
     format!("`{}` in `{}`", shown(&cell), shown(&sheet.names()[column]))
 }
 
+/// The number in a cell, as these inputs expect it.
+fn number_in(
+    sheet: &Sheet,
+    row: usize,
+    column: usize,
+    inputs: &[Column],
+    scale: Scale,
+) -> Option<f64> {
+    if let Some(number) = sheet.extended_number(row, column) {
+        return Some(scale.apply(number));
+    }
+    let is_share = |input: &Column| (0.0..=1.0).contains(&input.mean) && input.deviation <= 0.5;
+    yes_or_no(sheet.cell(row, column)).filter(|_| inputs.iter().all(is_share)).map(f64::from)
+}
+
+impl EncodedColumn<'_> {
+    /// Fails if the column has values, and none of them can be read. All rows would be answered without it.
+    fn check(&self, sheet: &Sheet, hints: &Hints) -> Result<(), DataError> {
+        let &Self { column, inputs, ref kind } = self;
+        let cell = |row: usize| sheet.text(row, column);
+        // Cells such as `<0.1`, `-` and `#DIV/0!` say that a value is not known.
+        let filled = (0..sheet.rows()).filter(|row| {
+            let cell = cell(*row);
+            cell.contains(char::is_alphanumeric)
+                && !cell.starts_with(['<', '>', '≤', '≥'])
+                && !is_spreadsheet_error(cell)
+        });
+        let Some(first) = filled.clone().next() else { return Ok(()) };
+
+        let mut rows = filled.clone();
+        let learnt = match kind {
+            Kind::Numbers(scale)
+                if rows.all(|row| number_in(sheet, row, column, inputs, *scale).is_none()) =>
+            {
+                format!("numbers from {}", Column::range_in_words(inputs).unwrap_or_default())
+            }
+            Kind::Date(_, moments) if rows.all(|row| moments.at(sheet, row).is_none()) => {
+                "dates or times, such as 2024-05-17 13:05".to_owned()
+            }
+            // One new category, or the few of a few rows, are ordinary news.
+            Kind::Categories(known, _)
+                if hints.tests_model()
+                    && hints.columns.closed.contains(&inputs[0].name)
+                    && rows.all(|row| known.find(sheet, row, column).is_none())
+                    && filled.clone().count() > FEW_CELLS
+                    && BTreeSet::from_iter(filled.map(cell)).len() > 1 =>
+            {
+                let texts = inputs.iter().filter_map(|input| input.text.clone());
+                listed_names(&Vec::from_iter(texts.filter(|text| !text.is_empty())))
+            }
+            Kind::Numbers(_)
+            | Kind::Date(..)
+            | Kind::Categories(..)
+            | Kind::Words
+            | Kind::FreeText => return Ok(()),
+        };
+        let reason = format!(
+            "its cells are like `{:.40}`, but the model has learnt {learnt}; write them as the training table did, or \
+             leave them empty",
+            shown(cell(first))
+        );
+        Err(sheet.error_at(None, Some(column), reason))
+    }
+}
+
 impl<'a> Encoder<'a> {
-    /// Finds the columns by name, or by position if the table has exactly the inputs and no header.
+    /// Finds the columns by name. Fails if one is missing, or cannot be read at all.
     pub(super) fn new(
         sheet: &'a Sheet,
         inputs: &'a [Column],
         hints: &Hints,
     ) -> Result<Self, DataError> {
-        let sources = Column::by_source(inputs);
-        let is_in_order =
-            sheet.header().is_none() && sources.clone().count() == sheet.names().len();
         let mut columns = Vec::new();
-        for (at, source) in sources.enumerate() {
-            // All parts of a date have one order, and finding it takes a pass over the column.
-            let mut known_order = None;
+        for source in Column::by_source(inputs) {
+            // All parts of a date are read alike, and finding out how takes a pass over the column.
+            let mut known = None;
             for inputs in Column::grouped(source) {
                 let name = inputs[0].name.trim_end();
                 // A table may also give the parts of a date themselves.
                 let date =
                     if sheet.find(name).is_none() { Column::date_part(inputs) } else { None };
-                let name = date.map_or(name, |(column, _)| column);
-                let column = if is_in_order { at } else { sheet.column(name)? };
+                let column = sheet.column(date.map_or(name, |(column, _)| column))?;
                 let kind = match (date, &inputs[0].text) {
                     (Some(date @ (_, part)), _) => {
-                        let order = match known_order {
-                            Some(order) => order,
-                            None => date_order(sheet, column, date, hints)?,
+                        let moments = match known.take() {
+                            Some(moments) => moments,
+                            None => Moments::for_model(sheet, column, date, source, hints)?,
                         };
-                        known_order = Some(order);
-                        Kind::Date(part.in_order(order))
+                        Kind::Date(part, known.insert(moments).clone())
                     }
                     (None, Some(_)) if inputs[0].is_free_text() => Kind::FreeText,
                     (None, Some(_)) if inputs[0].word().is_some() => Kind::Words,
-                    (None, Some(_)) => Kind::Categories(Categories::of(inputs)),
-                    (None, None) => Kind::Numbers(Scale::of(sheet, column, inputs, hints)),
+                    (None, Some(_)) => {
+                        let absent = inputs.iter().map(|input| input.byte(Some(0.0)));
+                        Kind::Categories(Categories::of(inputs), absent.collect())
+                    }
+                    (None, None) => Kind::Numbers(Scale::of(sheet, column, inputs, hints)?),
                 };
-                columns.push(EncodedColumn { column, inputs, kind });
+                let encoded = EncodedColumn { column, inputs, kind };
+                encoded.check(sheet, hints)?;
+                columns.push(encoded);
             }
         }
         Ok(Self { sheet, columns })
@@ -152,17 +216,22 @@ impl<'a> Encoder<'a> {
     /// Appends the inputs of a row, a byte each.
     pub(super) fn encode(&self, row: usize, bytes: &mut Vec<u8>, mut report: impl FnMut(BadCell)) {
         let mut reported = None;
+        // The parts of a date follow each other, and share one reading.
+        let mut last_date = None;
         for &EncodedColumn { column, inputs, ref kind } in &self.columns {
             let (is_read, flaw) = match kind {
                 Kind::Numbers(scale) => {
-                    let number = self.sheet.number(row, column).map(|number| scale.apply(number));
+                    let number = number_in(self.sheet, row, column, inputs, *scale);
                     Column::push_number(inputs, number, bytes);
                     (number.is_some(), "is not a number")
                 }
-                Kind::Date(part) => {
-                    let number = part.read(self.sheet.cell(row, column));
-                    Column::push_number(inputs, number.flatten(), bytes);
-                    (number.is_some(), "is not a date")
+                Kind::Date(part, moments) => {
+                    if last_date.is_none_or(|(last, _)| last != column) {
+                        last_date = Some((column, moments.at(self.sheet, row)));
+                    }
+                    let moment = last_date.and_then(|(_, moment)| moment);
+                    Column::push_number(inputs, moment.and_then(|moment| part.of(moment)), bytes);
+                    (moment.is_some(), "is not a date")
                 }
                 Kind::FreeText => {
                     Column::push_number(inputs, None, bytes);
@@ -176,10 +245,10 @@ impl<'a> Encoder<'a> {
                     }
                     continue;
                 }
-                Kind::Categories(categories) => {
+                Kind::Categories(categories, absent) => {
                     let start = bytes.len();
-                    let found = self.category(row, column, inputs, categories);
-                    bytes.extend(&categories.absent);
+                    let found = categories.find(self.sheet, row, column);
+                    bytes.extend(absent);
                     if let Some(at) = found {
                         bytes[start + at] = inputs[at].byte(Some(1.0));
                     }
@@ -200,7 +269,7 @@ impl<'a> Encoder<'a> {
     pub(super) fn outliers(&self, row: usize) -> impl Iterator<Item = (usize, String)> {
         self.columns.iter().filter_map(move |&EncodedColumn { column, inputs, ref kind }| {
             let Kind::Numbers(scale) = kind else { return None };
-            let number = scale.apply(self.sheet.number(row, column)?);
+            let number = number_in(self.sheet, row, column, inputs, *scale)?;
             let range = Column::exceeded_range(inputs, number)?;
             let cell = quoted(self.sheet, row, column);
             let flaw =
@@ -220,13 +289,12 @@ impl<'a> Encoder<'a> {
                     inputs,
                     rows.filter_map(|row| Some(scale.apply(sheet.number(row, column)?))),
                 ),
-                Kind::Date(part) => {
-                    clipped(inputs, rows.filter_map(|row| part.read(sheet.cell(row, column))?))
+                Kind::Date(part, moments) => {
+                    clipped(inputs, rows.filter_map(|row| part.of(moments.at(sheet, row)?)))
                 }
                 Kind::Words | Kind::FreeText => continue,
-                Kind::Categories(known) => {
-                    let rows =
-                        rows.filter(|row| self.category(*row, column, inputs, known).is_none());
+                Kind::Categories(known, _) => {
+                    let rows = rows.filter(|row| known.find(sheet, *row, column).is_none());
                     unknown_categories(inputs, rows.map(|row| sheet.text(row, column)))
                 }
             });
@@ -236,24 +304,6 @@ impl<'a> Encoder<'a> {
         lost.sort_by_key(|values| Reverse(values.rows));
         lost.into_iter()
             .map(|LostValues { rows, text }| format!("{text} in {}", counted(rows, "row")))
-    }
-
-    /// The category of a cell. Without an exact match, case is ignored and 2.0 equals 2.
-    fn category(
-        &self,
-        row: usize,
-        column: usize,
-        inputs: &[Column],
-        known: &Categories,
-    ) -> Option<usize> {
-        let text = self.sheet.text(row, column);
-        let found = known.exact.get(text).or_else(|| known.folded.get(&folded(text)));
-        found.copied().or_else(|| {
-            let number = self.sheet.number(row, column)?;
-            inputs.iter().position(|input| {
-                input.text.as_ref().and_then(|category| category.parse().ok()) == Some(number)
-            })
-        })
     }
 }
 
@@ -280,19 +330,6 @@ fn unknown_categories<'a>(inputs: &[Column], cells: impl Iterator<Item = &'a str
     let text =
         format!("unknown categories of `{}` ({})", shown(&inputs[0].name), listed_names(&texts));
     LostValues { rows: counts.values().sum(), text }
-}
-
-impl Categories {
-    fn of(inputs: &[Column]) -> Self {
-        // In reverse, so that the first of equal keys wins.
-        let texts = inputs.iter().enumerate().rev();
-        let texts = texts.map(|(at, input)| (input.text.clone().unwrap_or_default(), at));
-        Self {
-            folded: texts.clone().map(|(text, at)| (folded(&text), at)).collect(),
-            exact: texts.collect(),
-            absent: inputs.iter().map(|input| input.byte(Some(0.0))).collect(),
-        }
-    }
 }
 
 /// Rows that a thread encodes at a time, and the bytes of all threads.

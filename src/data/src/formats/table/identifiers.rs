@@ -2,7 +2,7 @@
 //!
 //! Neither is an input: in a sorted table they give the class away, and they say nothing about new rows.
 
-use std::collections::BTreeSet;
+use std::{borrow::Cow, collections::BTreeSet};
 
 use super::{rows::LabelledRows, sheet::Sheet};
 use crate::{
@@ -24,43 +24,46 @@ const MIN_GROUPS: usize = 8;
 /// From this many on, they may still be groups.
 const FEW_GROUPS: usize = 4;
 
-/// Distinct integers are ids if random measurements would collide this often.
-const EXPECTED_PAIRS: f64 = 7.0;
+/// The value of `--group-by` for blocks of consecutive rows, and the number of those, at least.
+pub(super) const NEIGHBOURS: &str = "neighbours";
+const MIN_BLOCKS: usize = 32;
 
 /// Whether a column of numbers counts or identifies the rows.
 pub(super) fn is_row_id(sheet: &Sheet, column: usize) -> bool {
-    let numbers = (0..sheet.rows()).filter_map(|row| sheet.number(row, column));
-    // The first rows rule most columns out.
-    let first: BTreeSet<u64> = numbers.clone().take(2 * MIN_NUMBERED).map(f64::to_bits).collect();
-    if first.len() < MIN_NUMBERED || numbers.clone().any(|number| number.fract() != 0.0) {
+    (is_named_id(sheet, column) || counts_rows(sheet, column)) && !sheet.is_numeric(column)
+}
+
+/// Whether only its numbers make a column an id, so that it may as well be a measurement.
+pub(super) fn is_nameless_counter(sheet: &Sheet, column: usize) -> bool {
+    counts_rows(sheet, column) && !is_named_id(sheet, column) && !sheet.is_numeric(column)
+}
+
+/// Whether a column has the name of an id, and whole numbers that hardly repeat.
+pub(super) fn is_named_id(sheet: &Sheet, column: usize) -> bool {
+    let Some(name) = sheet.header().map(|header| &header[column]) else { return false };
+    let is_named = (is_id(name) && (column == 0 || !name.is_empty())) || is_subject(name);
+    if !is_named || !sheet.has_whole_numbers(column) {
         return false;
     }
 
-    let mut numbers: Vec<f64> = numbers.collect();
-    let count = numbers.len() as f64;
-    let is_sorted = numbers.is_sorted() || numbers.iter().rev().is_sorted();
-    let is_even = numbers.array_windows().all(|[a, b, c]| b - a == c - b);
-    let counts_up =
-        numbers.array_windows().filter(|[a, b]| b - a == 1.0).count() as f64 >= 0.9 * count;
-    numbers.sort_unstable_by(f64::total_cmp);
-    numbers.dedup();
-    let least = numbers[0];
-    let most = numbers[numbers.len() - 1];
-    let distinct = numbers.len() as f64 / count;
-    let name = sheet.header().map(|header| header[column].as_str());
-
+    let numbers = Vec::from_iter((0..sheet.rows()).filter_map(|row| sheet.number(row, column)));
+    let distinct = BTreeSet::from_iter(numbers.iter().map(|number| number.to_bits())).len();
     // The index of concatenated tables restarts in each part.
-    let is_named = name
-        .is_some_and(|name| (is_id(name) && (column == 0 || !name.is_empty())) || is_subject(name));
-    if is_named && (distinct >= 0.9 || counts_up) {
-        return true;
-    }
+    let steps = numbers.array_windows().filter(|[a, b]| b - a == 1.0).count();
+    distinct >= MIN_NUMBERED && distinct.max(steps) * 10 >= numbers.len() * 9
+}
 
-    // Seconds or milliseconds since 1970.
-    let is_time = [1.0, 1e3].iter().any(|unit| least >= 9e8 * unit && most <= 2.2e9 * unit);
-    let is_dense = count * count / (2.0 * (most - least)) > EXPECTED_PAIRS;
-    let is_index = column == 0 && is_sorted && (is_dense || is_even || name.is_none());
-    (is_time && distinct >= 0.9) || (distinct == 1.0 && (most - least < 2.0 * count || is_index))
+/// Whether a column counts by one from 0 or 1, in any order of the rows.
+fn counts_rows(sheet: &Sheet, column: usize) -> bool {
+    let mut seen = BTreeSet::new();
+    sheet.rows() >= MIN_NUMBERED
+        && (0..sheet.rows()).all(|row| {
+            sheet.number(row, column).is_some_and(|number| {
+                let is_count =
+                    number.fract() == 0.0 && (0.0..=sheet.all_rows() as f64).contains(&number);
+                is_count && seen.insert(number as usize)
+            })
+        })
 }
 
 /// Whether the numbers of a column stand for rows or things, and measure nothing.
@@ -68,12 +71,45 @@ pub(super) fn is_identifier(sheet: &Sheet, column: usize) -> bool {
     is_row_id(sheet, column) || (is_id(&sheet.names()[column]) && sheet.has_whole_numbers(column))
 }
 
+/// What gives each row the name of its group.
+#[derive(Clone, Copy)]
+pub(super) enum Subject {
+    Column(usize),
+    /// So many consecutive rows. Those of a long table are known only by their lines.
+    Block {
+        rows: usize,
+        by_line: bool,
+    },
+}
+
+impl Subject {
+    fn blocks_of(sheet: &Sheet) -> Self {
+        // A power of two keeps the blocks as they are when a few rows are added.
+        let rows = (sheet.all_rows() / (2 * MIN_BLOCKS)).next_power_of_two().max(4);
+        Self::Block { rows, by_line: sheet.is_sample() }
+    }
+
+    pub(super) fn column(self) -> Option<usize> {
+        if let Self::Column(column) = self { Some(column) } else { None }
+    }
+
+    /// Empty if the row belongs to no group.
+    pub(super) fn of(self, sheet: &Sheet, row: usize) -> Cow<'_, str> {
+        match self {
+            Self::Column(column) => sheet.text(row, column).into(),
+            Self::Block { rows, by_line } => {
+                (if by_line { sheet.line(row) } else { row } / rows).to_string().into()
+            }
+        }
+    }
+}
+
 /// What keeps rows together.
 pub(super) struct Grouping {
     /// The column that names the group of each row. It is no input.
     pub(super) column: Option<usize>,
-    /// Whether the groups are held out whole.
-    pub(super) is_used: bool,
+    /// The groups that are held out whole.
+    pub(super) subject: Option<Subject>,
     /// What is kept together, or what perhaps should be.
     pub(super) remark: Option<Remark>,
 }
@@ -85,17 +121,30 @@ impl Grouping {
         let label = table.column;
         let inputs =
             Vec::from_iter(hints.declared.categorical.iter().filter_map(|name| sheet.find(name)));
-        let others = (0..sheet.names().len())
-            .filter(|at| *at != label && !table.unused.contains_key(at) && !inputs.contains(at));
+        let others = (0..sheet.names().len()).filter(|at| {
+            *at != label
+                && !table.unused.contains_key(at)
+                && !inputs.contains(at)
+                && !sheet.is_numeric(*at)
+        });
         let candidates: Vec<_> =
             others.filter_map(|column| Some((groups(sheet, column, label)?, column))).collect();
         let found = candidates.iter().filter(|(count, _)| *count >= MIN_GROUPS).min();
         let column = match &hints.group_by {
             None | Some(GroupBy::None) => found.map(|(_, column)| *column),
+            Some(GroupBy::Column(name)) if name == NEIGHBOURS && sheet.find(name).is_none() => {
+                let remark =
+                    Remark::Other("the test rows are blocks of consecutive rows".to_owned());
+                return Ok(Self {
+                    column: None,
+                    subject: Some(Subject::blocks_of(sheet)),
+                    remark: Some(remark),
+                });
+            }
             Some(named) => Some(sheet.column(&named.to_string())?),
         };
         // Subjects that are followed over time would have no latest rows to test on.
-        let is_in_time = hints.declared.time_column.is_some() && hints.group_by.is_none();
+        let is_in_time = hints.declared.clock().is_some() && hints.group_by.is_none();
         let is_used = column.is_some() && hints.group_by != Some(GroupBy::None) && !is_in_time;
         let likely = candidates.iter().find(|(_, column)| is_subject(&sheet.names()[*column]));
         let remark = match (column, likely) {
@@ -116,7 +165,7 @@ impl Grouping {
             }
             _ => None,
         };
-        Ok(Self { column, is_used, remark })
+        Ok(Self { column, subject: column.filter(|_| is_used).map(Subject::Column), remark })
     }
 }
 

@@ -19,15 +19,12 @@ use crate::{
     error::DataError,
     label::{
         columns::{OneHot, agreement, bit},
-        names::{MANY_LABELS, quantity_refusal},
+        names::quantity_refusal,
         splits::{Split, SplitColumn},
         targets::Task,
         vocabulary::{is_id, is_missing, label_rank, loose_name, may_name_label, most_frequent},
     },
-    source::{
-        hints::{Hints, TextColumns},
-        remark::Remark,
-    },
+    source::hints::{Hints, TextColumns},
     summary::listed_names,
     text::{NameIndex, has_word, shown, words},
 };
@@ -45,6 +42,9 @@ const BOOKKEEPING: [&str; 5] =
 /// Columns of classes that are compared with a text.
 const MAX_RIVALS: usize = 32;
 
+/// Chance exceeds the mean of a chi-squared by this much in less than one table of a thousand.
+const BEYOND_CHANCE: f64 = 10.0;
+
 /// Words in the name of a column that spells the label out.
 const SPELLINGS: &str = "label class target";
 
@@ -56,7 +56,6 @@ pub(super) struct LabelChoice {
     /// `None` if the column has classes.
     pub(super) targets: Option<TargetColumns>,
     pub(super) remark: String,
-    pub(super) doubt: Option<Remark>,
     pub(super) split: Option<SplitColumn>,
     pub(super) unused: Unused,
 }
@@ -147,19 +146,39 @@ impl<'a> Candidates<'a> {
             {
                 self.unused.insert(column, "stray cells without a header");
             } else if self.split.is_none() {
-                // `is_valid` may as well be the label, or an input of a table without text.
                 self.split =
-                    SplitColumn::by_cells(&cells, column).filter(|split| match split.flagged() {
-                        Some(Split::Validation) => {
-                            settled.is_some_and(|(label, _)| main_text(sheet, label).is_some())
-                        }
-                        Some(Split::Test) => settled.is_some(),
-                        Some(Split::Train) | None => true,
-                    });
+                    SplitColumn::by_cells(&cells, column).filter(|split| self.names_split(*split));
             }
         }
         self.unused.extend(self.split.map(|split| (split.index, "it names the split")));
         self.free.retain(|column| !self.unused.contains_key(column));
+    }
+
+    /// A column such as `is_valid` may as well be the label, or an input.
+    fn names_split(&self, split: SplitColumn) -> bool {
+        let (sheet, column) = (self.sheet, split.index);
+        let Some(flagged) = split.flagged() else { return true };
+        if sheet.is_named_categorical(column)
+            || sheet.is_named_numeric(column)
+            || sheet.keeps_all_numbers()
+        {
+            return false;
+        }
+
+        let others = Vec::from_iter(self.free.iter().copied().filter(|other| *other != column));
+        let label = self.settled.or_else(|| by_position(sheet, &others)).map(|(label, _)| label);
+        let may_be_label = self.settled.is_none() && self.free.last() == Some(&column);
+        match flagged {
+            Split::Train => true,
+            _ if may_be_label => false,
+            Split::Test => true,
+            Split::Validation => {
+                is_one_block(sheet, column)
+                    || label.is_some_and(|label| {
+                        main_text(sheet, label).is_some() || !goes_with(sheet, column, label)
+                    })
+            }
+        }
     }
 
     /// The columns of a model's classes. Or else the last ones apart from texts and ids,
@@ -228,6 +247,31 @@ impl<'a> Candidates<'a> {
         }
     }
 
+    /// As [`Candidates::choose`], for a table whose test table lacks these columns. If that has no labels, they are what is
+    /// learnt, and new rows will not have the others either.
+    pub(super) fn choose_among(mut self, lacking: &[usize]) -> Result<LabelChoice, DataError> {
+        let cells = self.sheet.as_cells();
+        let lacking = Vec::from_iter(lacking.iter().copied().filter(|column| {
+            self.free.contains(column) || self.settled.is_some_and(|(label, _)| label == *column)
+        }));
+        let is_open = self.settled.is_none() && !self.is_for_model && lacking.len() > 1;
+        let may_be_labels = self.hints.named_task().is_none_or(|task| task == Task::Multilabel);
+        if is_open && may_be_labels && lacking.iter().all(|column| cells.is_label_flag(*column)) {
+            return Ok(self.with_flags(lacking));
+        }
+        if is_open && self.free.last().is_some_and(|last| !lacking.contains(last)) {
+            self.free.retain(|column| lacking.contains(column));
+        }
+
+        let mut choice = self.choose()?;
+        if lacking.contains(&choice.column) {
+            for column in lacking.into_iter().filter(|column| *column != choice.column) {
+                choice.unused.entry(column).or_insert("the test table lacks it");
+            }
+        }
+        Ok(choice)
+    }
+
     pub(super) fn choose(mut self) -> Result<LabelChoice, DataError> {
         let sheet = self.sheet;
         if !self.flags.is_empty() {
@@ -248,17 +292,22 @@ impl<'a> Candidates<'a> {
         })?;
 
         let cells = sheet.as_cells();
+        let is_flagged =
+            SplitColumn::by_cells(&cells, column).is_some_and(|split| split.flagged().is_some());
+        if self.settled.is_none() && is_flagged && is_one_block(sheet, column) {
+            let reason = "it may be the label, or mark the rows to test on; name the label with --target COLUMN";
+            return Err(sheet.error_at(None, Some(column), reason.to_owned()));
+        }
+
         self.free.retain(|other| *other != column);
         let twins =
             Vec::from_iter(self.free.extract_if(.., |other| cells.are_alike(column, *other)));
         // Joined labels hardly repeat, so only free text speaks against such a column.
         let may_have_rivals = self.hints.expects_classes()
             || (is_text(sheet, column) && !may_name_label(&sheet.names()[column]));
-        let doubt = if self.settled.is_none() && may_have_rivals {
-            self.check_rivals(column)?
-        } else {
-            None
-        };
+        if self.settled.is_none() && may_have_rivals {
+            self.check_rivals(column)?;
+        }
 
         // Without a text, a twin with an unrelated name may be the true input, so it only gets a warning.
         let own_words = words(&sheet.names()[column]);
@@ -279,12 +328,11 @@ impl<'a> Candidates<'a> {
             remark += &format!(", {reason} (--target chooses another)");
         }
         let targets = TargetColumns::of(sheet, column, self.hints)?;
-        Ok(LabelChoice { column, targets, remark, doubt, split: self.split, unused: self.unused })
+        Ok(LabelChoice { column, targets, remark, split: self.split, unused: self.unused })
     }
 
     /// Fails if another column fits better than the one that only its position suggests.
-    /// It only warns if there are measurements, which may predict that one.
-    fn check_rivals(&self, chosen: usize) -> Result<Option<Remark>, DataError> {
+    fn check_rivals(&self, chosen: usize) -> Result<(), DataError> {
         let sheet = self.sheet;
         let cells = sheet.as_cells();
         let others = self.free.iter().copied();
@@ -296,12 +344,12 @@ impl<'a> Candidates<'a> {
                 && sheet.number(0, chosen).is_none()
                 && main_text(sheet, chosen).is_some();
             if !is_unique && !is_text(sheet, chosen) {
-                return Ok(None);
+                return Ok(());
             }
             of_classes.collect()
         } else {
             let Some(text) = main_text(sheet, chosen) else {
-                return Ok(None);
+                return Ok(());
             };
             let follows_text = |column| {
                 agreement(
@@ -324,7 +372,7 @@ impl<'a> Candidates<'a> {
         };
 
         if rivals.is_empty() {
-            return Ok(None);
+            return Ok(());
         }
         let names = listed_names(&Vec::from_iter(
             rivals.iter().map(|column| sheet.names()[*column].clone()),
@@ -332,24 +380,42 @@ impl<'a> Candidates<'a> {
         let doubt = format!("it is not clear which column is the label ({names})");
         let are_flags = rivals.iter().all(|column| cells.is_flag(*column));
         let multilabel = if are_flags { "; --task multilabel learns them all" } else { "" };
-        if holds_classes(sheet, chosen)
-            && self.free.iter().any(|&column| is_varied_number(sheet, column))
-        {
-            return Ok(Some(Remark::Doubt(format!(
-                "{doubt}; the last is taken (--target chooses){multilabel}"
-            ))));
-        }
         let advice = "name it with --target COLUMN, and --ignore those that new rows will lack";
         Err(sheet.error_at(None, None, format!("{doubt}; {advice}{multilabel}")))
     }
 }
 
-/// Whether a column has many different numbers, and no ids.
-fn is_varied_number(sheet: &Sheet, column: usize) -> bool {
-    let cells = sheet.as_cells();
-    !is_id(&sheet.names()[column])
-        && cells.values(column).len() > MANY_LABELS
-        && cells.some_rows().any(|row| sheet.number(row, column).is_some())
+/// Whether the rows that a flag is set for all follow each other.
+fn is_one_block(sheet: &Sheet, flag: usize) -> bool {
+    let flags = Vec::from_iter(sheet.cells(flag).filter_map(bit));
+    flags.chunk_by(|one, other| one == other).filter(|run| run[0]).count() == 1
+}
+
+/// Whether the label differs with a flag by more than chance. A number counts as above or below its median.
+fn goes_with(sheet: &Sheet, flag: usize, label: usize) -> bool {
+    let rows = Vec::from_iter(sheet.as_cells().some_rows());
+    let mut numbers = Vec::from_iter(rows.iter().filter_map(|row| sheet.number(*row, label)));
+    numbers.sort_unstable_by(f64::total_cmp);
+    let median = numbers.get(numbers.len() / 2).copied().filter(|_| !holds_classes(sheet, label));
+
+    let mut counts = BTreeMap::<&str, [f64; 2]>::new();
+    for &row in &rows {
+        let class = match median {
+            Some(_) if sheet.number(row, label) < median => "low",
+            Some(_) => "high",
+            None => sheet.cell(row, label),
+        };
+        counts.entry(class).or_default()[usize::from(bit(sheet.cell(row, flag)) == Some(true))] +=
+            1.0;
+    }
+
+    // Pearson's chi-squared has a mean of about 1 for each class.
+    let share = counts.values().map(|[_, set]| set).sum::<f64>() / rows.len() as f64;
+    let each = counts.values().map(|[unset, set]| {
+        let (all, excess) = (unset + set, set - share * (unset + set));
+        excess * excess / (all * share * (1.0 - share))
+    });
+    each.sum::<f64>() > BEYOND_CHANCE + 2.0 * counts.len() as f64
 }
 
 /// The column with the most free text.
@@ -476,7 +542,6 @@ impl Candidates<'_> {
             column: targets.columns[0],
             targets: Some(targets),
             remark: format!("labels: the columns of 0 and 1 {}{advice}", listed_names(&names)),
-            doubt: None,
             split: self.split,
             unused: self.unused,
         }

@@ -4,7 +4,7 @@ use super::dialect::{Records, parsed::Parsed};
 use crate::formats::numeral::{Mark, Numeral};
 
 /// Replaces a missing value. It is unknown as an input, as a class, as a number and as a set of labels.
-const UNKNOWN: &str = "#N/A";
+pub(super) const UNKNOWN: &str = "#N/A";
 
 /// The column that an item of `--missing` is for, if it names one, and its value.
 pub(super) fn parts(item: &str) -> (Option<&str>, &str) {

@@ -12,7 +12,9 @@ mod inputs;
 mod label_column;
 mod long;
 mod missing;
+mod neighbours;
 mod number;
+mod positions;
 mod prediction;
 mod readers;
 mod row_identity;
@@ -43,7 +45,7 @@ use crate::{
         reading::Reading,
         remark::{Remark, others},
     },
-    split::{self, Fingerprint, Sample, division::seen::Identity},
+    split::{self, Fingerprint, Sample},
     store::{texts::Texts, workspace::Workspace},
     summary::{counted, listed_names},
     text::{shown, thousands},
@@ -55,7 +57,7 @@ use encoder::Encoder;
 use encoder::Flaws;
 pub use files::documents::documents_as_csv;
 use files::{Tables, tables};
-use identifiers::{Grouping, is_identifier};
+use identifiers::{Grouping, Subject, is_identifier};
 pub use prediction::{PredictionBlock, PredictionInput, PredictionRecord};
 use readers::long_file::Threshold;
 pub(crate) use readers::table_file::TableFile;
@@ -137,7 +139,7 @@ fn may_be_regression(LabelledRows { sheet, column, .. }: &LabelledRows, hints: &
 struct Job<'a> {
     tables: &'a Tables,
     grouping: &'a Grouping,
-    /// The column that orders the rows in time, if the user has named one.
+    /// The column that orders the rows in time.
     clock: Option<Clock>,
     /// The names of the columns of free text.
     text_columns: &'a [String],
@@ -180,9 +182,20 @@ fn into_set(
         // Other files than the training's may lack its column of times.
         hints.declared.time_column.take_if(|name| first.sheet.find(name).is_none());
     }
-    let hints = &hints;
     let mut remarks = [&tables.label_remarks[..], &tables.remarks].concat();
-    let grouping = Grouping::of(first, hints)?;
+    let mut grouping = Grouping::of(first, &hints)?;
+    // A model has recorded what its training found. Federated machines have to agree without comparing their files.
+    let is_open =
+        hints.declared.time_column.is_none() && !hints.tests_model() && !hints.is_federated;
+    if is_open
+        && !tables.has_own_split()
+        && let Some(remark) = neighbours::separate(first, &grouping, &mut hints)
+    {
+        remarks.push(remark);
+        grouping = Grouping::of(first, &hints)?;
+    }
+
+    let hints = &hints;
     let text_columns =
         &inputs::text_columns::choose(first, grouping.column, &reading.table, hints, &mut remarks)?;
     let compared_texts = &inputs::text_columns::compared(first, text_columns, hints);
@@ -254,7 +267,6 @@ fn encode_in_memory(
     job.check_not_quantity(&learnt, &samples, remarks)?;
     let (mut divided, Inputs { inputs, mut details, unused }) =
         job.divide(samples, &learnt, remarks, watch)?;
-    remarks.extend(job.neighbour_warning(divided.identities(), &unused));
     let DividedRows { train, test, .. } = &divided;
     let hints = &hints.clone().with_details(&details);
     let test_table = tables.test.as_ref().unwrap_or(first);
@@ -312,22 +324,13 @@ impl<'a> Job<'a> {
         Ok((divided, fitted))
     }
 
-    /// A warning if the rows are held out at random, although their order matters. `identities` are those of the sheet.
-    fn neighbour_warning(self, identities: &[Identity], unused: &Unused) -> Option<Remark> {
-        if self.tables.has_own_split() || self.clock.is_some() || self.reading.test_only {
-            return None;
-        }
-        time::neighbour_warning(&self.tables.first, identities, unused, self.hints)
-    }
-
     fn least_classes(self) -> usize {
         let joins_a_run = self.hints.is_federated && !self.hints.classes.is_empty();
         if self.reading.test_only || joins_a_run { 1 } else { 2 }
     }
 
-    /// The column whose groups are held out whole.
-    fn subject(self) -> Option<usize> {
-        if self.grouping.is_used { self.grouping.column } else { None }
+    fn subject(self) -> Option<Subject> {
+        self.grouping.subject
     }
 
     /// `None` if the tables have classes.
@@ -343,7 +346,8 @@ impl<'a> Job<'a> {
     ) -> Result<Learnt, DataError> {
         let LabelledRows { sheet, column, filter, .. } = &self.tables.first;
         if let Some(form) = &self.tables.form {
-            remarks.extend(collector.doubts(form, &sheet.names()[*column], self.reading.test_only));
+            let doubts = collector.doubts(form, &sheet.names()[*column], self.reading, self.hints);
+            remarks.extend(doubts.map_err(|reason| sheet.error_at(None, None, reason))?);
         }
 
         let only = filter.targets.as_ref().and_then(TargetColumns::only);
@@ -397,6 +401,7 @@ impl<'a> Job<'a> {
         let mut details = Details::default();
         details.percentages.clone_from(&hints.percentages);
         details.unordered_dates.clone_from(&hints.unordered_dates);
+        details.columns.clone_from(&hints.columns);
         details.record_choices(hints);
         let mut inputs = reading.table.clone();
         let mut unused = first.unused.clone();
@@ -412,7 +417,7 @@ impl<'a> Job<'a> {
             unused.retain(|column, _| !first.is_target(*column));
             remarks.extend(others(inputs::roles::left_out(sheet, &unused)));
             remarks.extend(inputs::target_leakage::remark(first, &inputs, train, hints));
-            remarks.extend(others(inputs::spelling::record(sheet, &inputs, hints, &mut details)));
+            remarks.extend(others(inputs::spelling::record(tables, &inputs, hints, &mut details)));
         } else if hints.has_inherited_inputs {
             remarks.extend(inputs::target_leakage::remark(first, &inputs, train, hints));
             remarks.extend(inputs::roles::ignored_by_model(
@@ -437,7 +442,7 @@ impl<'a> Job<'a> {
 fn too_few_rows(job: Job<'_>, learnt: &Learnt) -> DataError {
     let LabelledRows { sheet, column, rows, .. } = &job.tables.first;
     let classes = learnt.classes().map(|classes| classes.names.len());
-    let group = job.subject();
+    let group = job.subject().and_then(Subject::column);
     if let Some(clock) = job.clock {
         let reason = "no row or group begins later than the others, so none can be tested on; give another --time-column, or no --group-by";
         return sheet.error_at(None, Some(clock.column), reason.to_owned());

@@ -125,7 +125,7 @@ impl<'a> PredictionInput<'a> {
             return Err(too_much_text(name));
         }
         let parsed = Parsed::of_rows(header.to_vec(), records, b',');
-        let sheet = Sheet::new(name, parsed, &Expected::for_questions(inputs, hints), inputs);
+        let sheet = Sheet::new(name, parsed, &Expected::for_questions(inputs, hints), inputs)?;
         Self::new(sheet, questions::Findings::default(), inputs, hints)
     }
 

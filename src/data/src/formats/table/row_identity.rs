@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use super::{
+    identifiers::Subject,
     rows::{BATCH, LabelledRows},
     sheet::Sheet,
 };
@@ -50,11 +51,11 @@ pub(super) struct RowIdentities<'a> {
 }
 
 impl<'a> RowIdentities<'a> {
-    /// `subject` is the column of `first` that names groups.
+    /// `subject` names the groups of `first`.
     pub(super) fn of(
         first: &'a LabelledRows,
         test: Option<&'a LabelledRows>,
-        subject: Option<usize>,
+        subject: Option<Subject>,
     ) -> Self {
         let sheet = &first.sheet;
         let mut columns: Vec<usize> = (0..sheet.names().len()).collect();
@@ -79,7 +80,8 @@ impl<'a> RowIdentities<'a> {
         }
 
         let by_row = identities(sheet, fingerprints, subject);
-        let positions = rows.digest(if subject.is_some() { subject.as_slice() } else { used });
+        let positions =
+            subject.map_or_else(|| rows.digest(used), |it| rows.digest(it.column().as_slice()));
         let scheme = Scheme { fingerprints: rows.digest(used), positions };
         Self {
             identities: Identities { by_row, scheme },
@@ -173,7 +175,7 @@ impl<'a> RowIdentities<'a> {
     }
 
     /// The identities of other rows of these tables.
-    pub(super) fn of_block(&self, block: &Sheet, subject: Option<usize>) -> Vec<Identity> {
+    pub(super) fn of_block(&self, block: &Sheet, subject: Option<Subject>) -> Vec<Identity> {
         let mut all = identities(block, self.fingerprints_in(block, &self.of_positions), subject);
         if self.of_fingerprints != self.of_positions {
             let rows = all.iter_mut().zip(self.fingerprints_in(block, &self.of_fingerprints));
@@ -200,15 +202,15 @@ impl<'a> RowIdentities<'a> {
 fn identities(
     sheet: &Sheet,
     fingerprints: Vec<Fingerprint>,
-    subject: Option<usize>,
+    subject: Option<Subject>,
 ) -> Vec<Identity> {
     let mut all = Vec::with_capacity(fingerprints.len());
     for (row, fingerprint) in fingerprints.into_iter().enumerate() {
         let name = match subject {
-            Some(column) if row < sheet.rows() => sheet.text(row, column),
-            _ => "",
+            Some(subject) if row < sheet.rows() => subject.of(sheet, row),
+            _ => "".into(),
         };
-        all.push(Identity::new(fingerprint, (!name.is_empty()).then_some(name)));
+        all.push(Identity::new(fingerprint, (!name.is_empty()).then_some(&name)));
     }
     all
 }

@@ -10,6 +10,7 @@ use std::{
 
 use super::{
     dialect::account::{LeftOut, Reason, Selection},
+    identifiers::Subject,
     sheet::Sheet,
     targets::{Classes, TargetColumns},
 };
@@ -191,13 +192,13 @@ impl LabelledRows {
         Ok(samples)
     }
 
-    /// For each row of the sheet, one that stands for all with the same text in `column`; without one, for its copies.
-    pub(super) fn groups(&self, column: Option<usize>) -> Vec<usize> {
+    /// For each row of the sheet, one that stands for all of the same `subject`; without one, for its copies.
+    pub(super) fn groups(&self, subject: Option<Subject>) -> Vec<usize> {
         let mut groups: Vec<usize> = (0..self.sheet.rows()).collect();
-        if let Some(column) = column {
+        if let Some(subject) = subject {
             let mut first = BTreeMap::new();
             for (row, group) in groups.iter_mut().enumerate() {
-                let text = self.sheet.text(row, column);
+                let text = subject.of(&self.sheet, row);
                 if !text.is_empty() {
                     *group = *first.entry(text).or_insert(row);
                 }

@@ -10,10 +10,11 @@ use super::{
     dialect::{
         Records,
         account::{LeftOut, Omission, Reason, Selection},
-        parsed::{ColumnType, Expected, Parsed},
+        parsed::{ColumnType, Expected, Parsed, refused},
     },
     missing,
     number::{Numbers, Priors},
+    positions,
     readers::{
         self,
         long_file::{LongFile, Threshold},
@@ -29,7 +30,10 @@ use crate::{
         vocabulary::{is_missing, is_spreadsheet_error, loose_name},
     },
     limits::memory,
-    source::{declarations::Declarations, hints::Hints},
+    source::{
+        declarations::{Declarations, EVERY_COLUMN},
+        hints::Hints,
+    },
     summary::listed_names,
     text::shown,
 };
@@ -70,7 +74,7 @@ impl Sheet {
         let content = Content::unpacked(file, bytes.to_vec(), bytes.len() as u64)?;
         let expected = Expected::for_list(hints);
         let parsed = readers::parse(file, content, &expected, &mut |_, _| Ok(()))?;
-        Ok(Self::new(file, parsed, &expected, &[]))
+        Self::new(file, parsed, &expected, &[])
     }
 
     /// `inputs` are those of a model, if the table is read for one.
@@ -83,11 +87,18 @@ impl Sheet {
     ) -> Result<Self, DataError> {
         let (long, sample) = LongFile::survey(table, expected, threshold, watch)?.unzip();
         let parsed = sample.map_or_else(|| readers::parse_table(table, expected, watch), Ok)?;
-        Ok(Self { long, ..Self::new(table.path(), parsed, expected, inputs) })
+        Ok(Self { long, ..Self::new(table.path(), parsed, expected, inputs)? })
     }
 
     /// `inputs` are those of a model, if the rows are read for one.
-    pub(super) fn new(file: &Path, parsed: Parsed, expected: &Expected, inputs: &[Column]) -> Self {
+    pub(super) fn new(
+        file: &Path,
+        parsed: Parsed,
+        expected: &Expected,
+        inputs: &[Column],
+    ) -> Result<Self, DataError> {
+        let names =
+            positions::names(&parsed, expected, inputs).map_err(|reason| refused(file, reason))?;
         let mut sizes = Vec::from_iter(expected.target_size.clone());
         for (input, _) in Column::fields(inputs) {
             if input.text.is_none() {
@@ -97,8 +108,9 @@ impl Sheet {
                 ));
             }
         }
-        Self { sizes, is_untyped: expected.is_untyped, ..Self::named(file, parsed) }
-            .with_declared(&expected.declared)
+        let sheet =
+            Self { sizes, is_untyped: expected.is_untyped, ..Self::named_as(file, parsed, &names) };
+        Ok(sheet.with_declared(&expected.declared))
     }
 
     fn with_declared(mut self, declared: &Declarations) -> Self {
@@ -112,7 +124,10 @@ impl Sheet {
     /// Fails if the user has declared something of a column that is not here.
     pub(super) fn check_declared(&self) -> Result<(), DataError> {
         let of_missing = self.declared.missing.iter().filter_map(|item| missing::parts(item).0);
-        for name in self.declared.categorical.iter().map(String::as_str).chain(of_missing) {
+        let numeric = self.declared.numeric.iter().filter(|name| *name != EVERY_COLUMN);
+        for name in
+            self.declared.categorical.iter().chain(numeric).map(String::as_str).chain(of_missing)
+        {
             self.column(name)?;
         }
         Ok(())
@@ -121,6 +136,41 @@ impl Sheet {
     /// Whether the user says that a column has categories.
     pub(super) fn is_named_categorical(&self, column: usize) -> bool {
         self.declared.categorical.iter().any(|name| self.find(name) == Some(column))
+    }
+
+    /// Whether the user says by its name that a column has measurements.
+    pub(super) fn is_named_numeric(&self, column: usize) -> bool {
+        self.declared.numeric.iter().any(|name| self.find(name) == Some(column))
+    }
+
+    /// Whether the numbers of a column are to be an input, whatever they look like.
+    pub(super) fn is_numeric(&self, column: usize) -> bool {
+        let has_numbers = || {
+            self.declared_type(column).is_none_or(|kind| kind == ColumnType::Number)
+                && (0..self.rows()).all(|row| {
+                    self.number(row, column).is_some() || self.text(row, column).is_empty()
+                })
+        };
+        self.is_named_numeric(column) || (self.keeps_all_numbers() && has_numbers())
+    }
+
+    /// Whether the user says that no column of numbers is mere bookkeeping.
+    pub(super) fn keeps_all_numbers(&self) -> bool {
+        self.declared.numeric.iter().any(|name| name == EVERY_COLUMN)
+    }
+
+    /// Whether the file itself says that a column has categories, so that each spelling is one.
+    pub(super) fn has_categories_by_file(&self, column: usize) -> bool {
+        self.parsed.declared_type(column) == Some(ColumnType::Category)
+    }
+
+    pub(super) fn declared_zone(&self, column: usize) -> Option<&str> {
+        self.parsed.zones.get(&self.names[column]).map(String::as_str)
+    }
+
+    /// The number of its columns, if it has no header.
+    pub(super) fn width_without_header(&self) -> Option<usize> {
+        if self.header().is_some() { None } else { positions::widths(&self.parsed).next() }
     }
 
     pub(super) fn declared_type(&self, column: usize) -> Option<ColumnType> {
@@ -135,13 +185,18 @@ impl Sheet {
         self.declared_type(column) == Some(ColumnType::Category)
     }
 
-    /// Gives each column a name of its own.
     fn named(file: &Path, parsed: Parsed) -> Self {
+        Self::named_as(file, parsed, &[])
+    }
+
+    /// Gives each column a name of its own. The `given` ones stand in for a header.
+    fn named_as(file: &Path, parsed: Parsed, given: &[String]) -> Self {
         let mut names = Vec::new();
         let mut by_name = BTreeMap::new();
         let mut by_loose_name = BTreeMap::new();
-        let written: BTreeSet<&String> = parsed.header.iter().collect();
+        let written: BTreeSet<&String> = parsed.header.iter().chain(given).collect();
         for (column, name) in parsed.header.iter().enumerate() {
+            let name = given.get(column).unwrap_or(name);
             let is_new = !name.is_empty() && !by_name.contains_key(name);
             let mut name = if is_new { name.clone() } else { (column + 1).to_string() };
             if !is_new && written.contains(&name) {
@@ -424,6 +479,16 @@ impl Sheet {
     #[inline]
     pub(super) fn number(&self, row: usize, column: usize) -> Option<f64> {
         self.numbers()[column].at(row, || self.cell(row, column))
+    }
+
+    /// As [`Sheet::number`], and also infinity, which an input may be and a target may not.
+    #[inline]
+    pub(super) fn extended_number(&self, row: usize, column: usize) -> Option<f64> {
+        self.number(row, column).or_else(|| match self.cell(row, column) {
+            "∞" | "+∞" => Some(f64::INFINITY),
+            "-∞" | "−∞" => Some(f64::NEG_INFINITY),
+            cell => cell.parse().ok().filter(|number: &f64| number.is_infinite()),
+        })
     }
 
     /// Whether no number in a column is a fraction.

@@ -107,7 +107,7 @@ impl Splitter<'_> {
     }
 
     fn is_in_time(&self) -> bool {
-        self.hints.declared.time_column.is_some()
+        self.hints.declared.clock().is_some()
     }
 
     /// Versions up to 0.5.0 cached the keys of rows.

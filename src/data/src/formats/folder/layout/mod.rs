@@ -10,7 +10,7 @@ use std::{cell::Cell, collections::BTreeSet};
 
 use super::file_names::contents;
 use crate::{
-    column::dates::MONTHS,
+    column::moment::MONTHS,
     contents::names::is_ignored,
     error::DataError,
     formats::{

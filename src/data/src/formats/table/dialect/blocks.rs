@@ -1,6 +1,7 @@
 //! A CSV text of any length, a block of rows at a time. Its start decides the dialect.
 
 use std::{
+    collections::BTreeMap,
     io::{self, BufRead, Read as _},
     path::Path,
 };
@@ -156,6 +157,7 @@ impl<'a> Blocks<'a> {
             separator: (self.syntax.separator != NO_SEPARATOR).then_some(self.syntax.separator),
             label: None,
             types: ColumnTypes::new(),
+            zones: BTreeMap::new(),
             remarks: encoding.into_iter().chain(self.quotes.remarks()).collect(),
         }))
     }

@@ -8,7 +8,11 @@ pub(super) mod parsed;
 mod records;
 mod separator;
 
-use std::{borrow::Cow, collections::BTreeSet, path::Path};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
 
 use crate::{
     cancelled::TryWatch,
@@ -98,6 +102,7 @@ pub(super) fn arrange(
         separator: (separator != NO_SEPARATOR).then_some(separator),
         label: None,
         types: ColumnTypes::new(),
+        zones: BTreeMap::new(),
         remarks,
     }
 }

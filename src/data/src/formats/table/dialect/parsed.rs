@@ -51,6 +51,8 @@ pub(crate) struct Expected {
     pub(crate) targets: Vec<String>,
     /// How many folders around the file, such as `year=2024`, belong to its table.
     pub(crate) partition_depth: usize,
+    /// The columns of a model's training table, if that had no header: their number, and those of its target.
+    pub(crate) layout: Option<(usize, Vec<String>)>,
     /// Whether a model knows its columns only by their numbers.
     pub(crate) are_numbered: bool,
     /// Whether its rows are to be answered.
@@ -90,6 +92,7 @@ impl Expected {
             label: hints.label.clone(),
             targets: label.map_or_else(|| targets(hints), |name| vec![name.to_owned()]),
             partition_depth: 0,
+            layout: hints.columns.width.map(|width| (width, targets(hints))),
             are_numbered: !inputs.is_empty()
                 && inputs.iter().all(|input| input.name.parse::<usize>().is_ok()),
             is_question: false,
@@ -108,6 +111,7 @@ impl Expected {
         let plain = Self::new(None, inputs, &Hints::default());
         Self {
             is_question: true,
+            layout: hints.columns.width.map(|width| (width, targets(hints))),
             // The task decides how lists are spelt.
             task: hints.named_task().unwrap_or_default(),
             is_untyped: hints.is_untyped,
@@ -223,6 +227,8 @@ pub(crate) struct Parsed {
     /// The column that the file declares to be the label.
     pub(crate) label: Option<usize>,
     pub(crate) types: ColumnTypes,
+    /// The time zones that the file declares, by the names of their columns.
+    pub(crate) zones: BTreeMap<String, String>,
     pub(crate) remarks: Vec<String>,
 }
 
@@ -236,6 +242,7 @@ impl Parsed {
             header,
             label: None,
             types: ColumnTypes::new(),
+            zones: BTreeMap::new(),
             remarks: Vec::new(),
         }
     }

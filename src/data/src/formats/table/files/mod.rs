@@ -131,7 +131,7 @@ pub(super) fn tables(
     }
 
     let (sheet, target) = with_target(sheet, &mut tests, named, reading, hints)?;
-    let label_remarks = others([target.remark.clone()]).chain(target.doubt.clone()).collect();
+    let label_remarks = others([target.remark.clone()]).collect();
     let targets = target.targets.as_ref();
     let labels =
         if has_names(targets) { sheet.as_cells().values(target.column) } else { BTreeSet::new() };
@@ -163,7 +163,14 @@ pub(super) fn tables(
     }
     remarks.extend(mark_warning(&filter.marks, &labels));
     let used = Vec::from_iter(test.iter().map(|test| test.sheet.file()).chain([sheet.file()]));
-    remarks.extend(contents.account(&used));
+    let account = contents.account(&used);
+    if path.is_dir()
+        && !hints.tests_model()
+        && let Some(Remark::Doubt(gap)) = account.last()
+    {
+        return Err(DataError::refused(path, gap.clone()));
+    }
+    remarks.extend(account);
     if test.is_none() || !reading.test_only {
         sheet.read_numbers(watch)?;
     }
@@ -235,14 +242,18 @@ fn with_target(
     hints: &Hints,
 ) -> Result<(Sheet, LabelChoice), DataError> {
     let lacking = match tests.first() {
-        Some(test) if sheet.header().is_some() && hints.label_columns.is_empty() => {
-            only_lacking(&sheet, test)
-        }
+        Some(test) if sheet.header().is_some() && test.header().is_some() => lacking(&sheet, test),
+        _ => Vec::new(),
+    };
+    // The test table of a competition has every column but the label.
+    let only = match lacking[..] {
+        [only] if hints.label_columns.is_empty() => Some(sheet.names()[only].as_str()),
         _ => None,
     };
-    let candidates = Candidates::new(&sheet, named.or(lacking), &reading.table, hints)?;
+    let candidates = Candidates::new(&sheet, named.or(only), &reading.table, hints)?;
     let Some(one_hot) = candidates.one_hot() else {
-        return candidates.choose().map(|target| (sheet, target));
+        let target = candidates.choose_among(&lacking)?;
+        return Ok((sheet, target));
     };
 
     let classes = one_hot.classes();
@@ -264,13 +275,12 @@ fn with_target(
     Ok((sheet, LabelChoice { remark, ..target }))
 }
 
-/// The only column that the test table lacks. That of a competition has every column but the label.
-fn only_lacking<'a>(train: &'a Sheet, test: &Sheet) -> Option<&'a str> {
-    let mut lacking = train.names().iter().filter(|name| test.find(name).is_none());
-    match (lacking.next(), lacking.next()) {
-        (Some(only), None) => Some(only),
-        _ => None,
-    }
+/// The columns that a test table lacks, unless it has nothing to do with the training table.
+fn lacking(train: &Sheet, test: &Sheet) -> Vec<usize> {
+    let all = 0..train.names().len();
+    let lacking =
+        Vec::from_iter(all.clone().filter(|column| test.find(&train.names()[*column]).is_none()));
+    if lacking.len() < all.len() { lacking } else { Vec::new() }
 }
 
 fn mark_warning(marks: &[&str], labels: &BTreeSet<&str>) -> Option<Remark> {

@@ -90,7 +90,7 @@ fn ends_in(name: &str, list: &str) -> bool {
     words(name).last().is_some_and(|word| has_word(list, word))
 }
 
-pub(super) fn announces_text(name: &str) -> bool {
+pub(in crate::formats::table) fn announces_text(name: &str) -> bool {
     ends_in(name, TEXT_HEADERS)
 }
 

@@ -2,17 +2,23 @@
 //!
 //! Longer tables get more ramps.
 
+pub(super) mod categories;
 pub(super) mod free_text;
+pub(super) mod moments;
 pub(super) mod roles;
 pub(super) mod spelling;
 pub(super) mod target_leakage;
 pub(super) mod text_columns;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::BTreeSet;
+
+use categories::FEW_TEXTS;
+use moments::Moments;
 
 use super::{
     dialect::parsed::ColumnType,
-    identifiers::is_row_id,
+    identifiers::{is_nameless_counter, is_row_id},
+    neighbours::predicts,
     rows::{LabelledRows, Unused},
     sheet::Sheet,
 };
@@ -20,10 +26,11 @@ use crate::{
     cancelled::Cancelled,
     column::{Column, Distribution, dates::DatePart, json, words},
     error::DataError,
+    label::vocabulary::is_missing,
     limits::{self, MAX_PIXELS, threads},
     source::hints::Hints,
     summary::counted,
-    text::{folded, thousands},
+    text::{shown, thousands},
 };
 
 /// Inputs of one column, at most.
@@ -74,6 +81,12 @@ pub(super) fn fit(
     unused.extend(group.map(|column| (column, "it names groups of rows")));
     for column in ignored {
         unused.insert(column?, "--ignore");
+    }
+
+    for column in
+        (0..sheet.names().len()).filter(|at| !table.is_target(*at) && !unused.contains_key(at))
+    {
+        check_numbers(table, column, hints)?;
     }
 
     if !hints.is_detailed {
@@ -133,6 +146,28 @@ pub(super) fn fit(
     Ok((inputs, unused))
 }
 
+/// Fails if a column lacks the numbers that the user has announced, or if it is in doubt whether they are an input.
+fn check_numbers(table: &LabelledRows, column: usize, hints: &Hints) -> Result<(), DataError> {
+    let sheet = &table.sheet;
+    let is_clock = hints.declared.clock().is_some_and(|name| sheet.find(name) == Some(column));
+    let name = shown(&sheet.names()[column]);
+    let reason = if sheet.is_named_numeric(column) && !holds_numbers(sheet, column) {
+        "it has no numbers; leave it out of --numeric".to_owned()
+    } else if is_nameless_counter(sheet, column)
+        && !is_clock
+        && !sheet.is_categorical(column)
+        && predicts(table, column)
+    {
+        format!(
+            "it counts the rows, and also predicts the target; if the table was sorted and then numbered, give \
+             --ignore '{name}', and if it is a measurement, --numeric '{name}'"
+        )
+    } else {
+        return Ok(());
+    };
+    Err(sheet.error_at(None, Some(column), reason))
+}
+
 /// Fits all columns but the label and the `unused` ones, and names those that are left out.
 fn each_column<T: Send + Sync>(
     sheet: &Sheet,
@@ -179,7 +214,17 @@ fn numbers(sheet: &Sheet, column: usize, rows: &[usize]) -> Option<Fitted<f64>> 
     if is_row_id(sheet, column) {
         return Some(Err("it only numbers the rows"));
     }
-    Some(Ok(rows.iter().filter_map(|&row| sheet.number(row, column)).collect()))
+
+    // Infinity gets a place of its own, as far beyond the other numbers as they are apart.
+    let mut numbers =
+        Vec::from_iter(rows.iter().filter_map(|&row| sheet.extended_number(row, column)));
+    let finite = numbers.iter().copied().filter(|number| number.is_finite());
+    let [least, most] = [f64::min, f64::max].map(|end| finite.clone().reduce(end).unwrap_or(0.0));
+    let span = if most > least { most - least } else { 1.0 };
+    for number in &mut numbers {
+        *number = number.clamp(least - span, most + span);
+    }
+    Some(Ok(numbers))
 }
 
 /// The training rows that profiles are made from. Those that are read in bulk are in the order of the file, which is
@@ -216,11 +261,12 @@ fn profiles(sheet: &Sheet, column: usize, rows: &Sample<'_>, hints: &Hints) -> F
         let ranges = all.map(|number| [number, number]);
         let extremes = ranges.reduce(|[least, most], [low, high]| [least.min(low), most.max(high)]);
         found.extend(extremes.into_iter().flatten());
-        let profile = Profile::of_numbers(&Column::name_for_numbers(name), found);
-        return profile.map(|profile| vec![profile]).ok_or(CONSTANT);
+        // A single number may still differ from an empty cell.
+        if let Some(profile) = Profile::of_numbers(&Column::name_for_numbers(name), found) {
+            return Ok(vec![profile]);
+        }
     }
 
-    let texts = rows.some.iter().map(|&row| sheet.text(row, column));
     let first =
         rows.by_hash.iter().map(|&row| sheet.text(row, column)).filter(|text| !text.is_empty());
     let first: Vec<&str> = first.take(MAX_DATES).collect();
@@ -228,19 +274,23 @@ fn profiles(sheet: &Sheet, column: usize, rows: &Sample<'_>, hints: &Hints) -> F
         DatePart::of_quarters(&first)
             .filter(|_| !hints.is_untyped && !fits_categories(sheet, column, &rows.some))
     });
-    let (Some(parts), false) = (parts, are_codes) else {
-        return Profile::of_texts(name, texts).map(|profile| vec![profile]).map_err(|reason| {
-            let wording = free_text::Wording::new(first.iter().copied());
-            if wording.is_some_and(|wording| wording.is_varied) { PHRASES } else { reason }
-        });
-    };
-
-    let mut profiles = Vec::new();
-    for part in parts {
-        let numbers = texts.clone().filter_map(|text| part.read(text).flatten());
-        profiles.extend(Profile::of_numbers(&part.name(name), numbers.collect()));
+    if let (Some(parts), false) = (parts, are_codes) {
+        let (reader, _) = Moments::detect(sheet, column, parts[0]);
+        let moments = Vec::from_iter(rows.some.iter().filter_map(|&row| reader.at(sheet, row)));
+        let profiles = Vec::from_iter(parts.into_iter().filter_map(|part| {
+            let numbers = moments.iter().filter_map(|moment| part.of(*moment));
+            Profile::of_numbers(&part.name(name), numbers.collect())
+        }));
+        if !profiles.is_empty() {
+            return Ok(profiles);
+        }
     }
-    if profiles.is_empty() { Err(CONSTANT) } else { Ok(profiles) }
+
+    let texts = categories::of_column(sheet, column, &rows.some).map_err(|reason| {
+        let wording = free_text::Wording::new(first.iter().copied());
+        if wording.is_some_and(|wording| wording.is_varied) { PHRASES } else { reason }
+    })?;
+    Ok(vec![Profile::Categories { name: name.clone(), texts }])
 }
 
 /// One input for numbers, or one for each of a few categories.
@@ -248,8 +298,11 @@ fn standardised(sheet: &Sheet, column: usize, rows: &[usize]) -> Fitted<Column> 
     let name = &sheet.names()[column];
     let are_codes = sheet.is_named_categorical(column)
         || (holds_codes(sheet, column) && few_texts(sheet, column, rows).is_some());
-    if !are_codes && let Some(numbers) = numbers(sheet, column, rows) {
-        return Column::of(name, None, &numbers?).map(|column| vec![column]).ok_or(CONSTANT);
+    if !are_codes
+        && let Some(numbers) = numbers(sheet, column, rows)
+        && let Some(input) = Column::of(name, None, &numbers?)
+    {
+        return Ok(vec![input]);
     }
     let mut inputs = Vec::new();
     for text in few_texts(sheet, column, rows).ok_or(VARIED)? {
@@ -267,18 +320,18 @@ fn few_texts<'a>(sheet: &'a Sheet, column: usize, rows: &[usize]) -> Option<BTre
 
 /// Whether at least half of the filled cells in these rows would get a category.
 fn fits_categories(sheet: &Sheet, column: usize, rows: &[usize]) -> bool {
-    let cells = rows.iter().map(|&row| sheet.text(row, column));
-    let Ok(Profile::Categories { texts, .. }) = Profile::of_texts("", cells.clone()) else {
-        return false;
-    };
+    let cells = rows.iter().map(|&row| sheet.cell(row, column));
+    let Ok(texts) = categories::of_column(sheet, column, rows) else { return false };
     let kept = BTreeSet::from_iter(texts.iter().take(MAX_CATEGORIES).map(String::as_str));
-    let filled = cells.filter(|cell| !cell.is_empty());
+    let filled =
+        cells.filter(|cell| !cell.is_empty() && (kept.contains(cell) || !is_missing(cell)));
     filled.clone().filter(|cell| kept.contains(cell)).count() * 2 >= filled.count()
 }
 
 /// Whether a column is declared to hold categories, or strings of digits that recur as categories do.
 fn holds_codes(sheet: &Sheet, column: usize) -> bool {
     match sheet.declared_type(column) {
+        _ if sheet.is_named_numeric(column) => false,
         Some(ColumnType::Category) => true,
         Some(ColumnType::Text) => {
             let mut cells = (0..sheet.rows()).flat_map(|row| sheet.text(row, column).bytes());
@@ -291,15 +344,19 @@ fn holds_codes(sheet: &Sheet, column: usize) -> bool {
 
 /// Whether a column is one of numbers, perhaps with odd cells, judged by all its rows.
 fn holds_numbers(sheet: &Sheet, column: usize) -> bool {
-    let numbers = (0..sheet.rows()).filter(|&row| sheet.number(row, column).is_some());
-    let odd = (0..sheet.rows())
-        .filter(|&row| sheet.number(row, column).is_none() && !sheet.text(row, column).is_empty());
+    let is_number = |row: usize| sheet.extended_number(row, column).is_some();
+    let numbers = (0..sheet.rows()).filter(|&row| is_number(row));
+    let odd =
+        (0..sheet.rows()).filter(|&row| !is_number(row) && !sheet.text(row, column).is_empty());
     let count = numbers.clone().count();
     if odd.clone().nth(count / RARE_TEXTS).is_none() {
         return true;
     }
     if count == 0 {
         return false;
+    }
+    if sheet.is_named_numeric(column) {
+        return true;
     }
     // Limits of detection, such as `<0.1` and `<0.2`, count as one text.
     let text = |row: usize| sheet.cell(row, column).split(['<', '>', '≤', '≥']).next();
@@ -321,8 +378,7 @@ pub(super) fn check_size(sheet: &Sheet, inputs: usize, rows: usize) -> Result<()
         .map_err(|limit| sheet.error_at(None, None, limit.to_string()))
 }
 
-/// With more different texts, only those that are frequent enough to be learnt are kept.
-const FEW_TEXTS: usize = 64;
+/// Fewer rows cannot be learnt from.
 const MIN_ROWS: usize = 5;
 
 /// Longer texts are no categories.
@@ -359,15 +415,6 @@ enum Profile {
     },
 }
 
-/// Texts that differ only in case.
-#[derive(Default)]
-struct Category<'a> {
-    rows: usize,
-    /// The most frequent spelling, and the rows that have it.
-    spelling: &'a str,
-    rows_so_spelt: usize,
-}
-
 impl Profile {
     /// `None` for a constant.
     fn of_numbers(name: &str, mut numbers: Vec<f64>) -> Option<Self> {
@@ -375,44 +422,6 @@ impl Profile {
         numbers.sort_unstable_by(f64::total_cmp);
         let standardised = Column::of(name, None, &numbers)?;
         Some(Self::Numbers { standardised, distribution: Distribution::of(numbers)? })
-    }
-
-    /// Texts that differ only in case are one category, under its most frequent spelling.
-    fn of_texts<'a>(
-        name: &str,
-        texts: impl Iterator<Item = &'a str>,
-    ) -> Result<Self, &'static str> {
-        let mut spellings = HashMap::<&str, usize>::new();
-        let mut rows = 0;
-        for text in texts {
-            *spellings.entry(text).or_default() += 1;
-            rows += 1;
-        }
-
-        let mut merged = BTreeMap::<String, Category<'_>>::new();
-        for (text, count) in spellings {
-            let category = merged.entry(folded(text)).or_default();
-            category.rows += count;
-            if (count, text) > (category.rows_so_spelt, category.spelling) {
-                category.spelling = text;
-                category.rows_so_spelt = count;
-            }
-        }
-
-        if merged.len() < 2 {
-            return Err(CONSTANT);
-        }
-        let are_few = merged.len() <= FEW_TEXTS && merged.len() * 2 <= rows;
-        let mut kept = Vec::from_iter(merged.into_values());
-        kept.retain(|category| {
-            (are_few || category.rows >= MIN_ROWS) && category.spelling.len() <= MAX_TEXT_BYTES
-        });
-        if kept.iter().map(|category| category.rows).sum::<usize>() * 10 < rows {
-            return Err(VARIED);
-        }
-        kept.sort_by_key(|category| std::cmp::Reverse(category.rows));
-        let texts = kept.into_iter().map(|category| category.spelling.to_owned()).collect();
-        Ok(Self::Categories { name: name.to_owned(), texts })
     }
 
     fn inputs(&self, detail: Detail) -> Vec<Column> {

@@ -1,7 +1,8 @@
-//! Dates and percentages, which one file may spell in another way than the training's did.
+//! Dates, percentages and categories, which one file may spell in another way than the training's did.
 //!
 //! Rule: what the cells of a file prove counts before what the training has recorded.
 
+use super::{categories::Categories, moments::Moments};
 use crate::{
     column::{
         Column,
@@ -9,10 +10,13 @@ use crate::{
     },
     conventions::Details,
     error::DataError,
-    formats::table::sheet::Sheet,
+    formats::table::{files::Tables, rows::LabelledRows, sheet::Sheet},
     source::{choices::DateOrder, hints::Hints},
     text::shown,
 };
+
+/// Of so many cells in a closed column of categories, one may have no input.
+const ROWS_PER_UNKNOWN: usize = 20;
 
 const NAME_THE_ORDER: &str =
     "write dates as 2024-05-17 (or give --date-order day-first or month-first)";
@@ -23,11 +27,14 @@ fn date_evidence(sheet: &Sheet, column: usize) -> OrderEvidence<'_> {
 
 /// Notes in `details` how the training table spells its inputs, and returns remarks on guesses.
 pub(in crate::formats::table) fn record(
-    sheet: &Sheet,
+    tables: &Tables,
     inputs: &[Column],
     hints: &Hints,
     details: &mut Details,
 ) -> Vec<String> {
+    let sheet = &tables.first.sheet;
+    details.columns.width = sheet.width_without_header();
+
     let mut remarks = Vec::new();
     for source in Column::by_source(inputs) {
         let name = Column::source(source);
@@ -35,9 +42,15 @@ pub(in crate::formats::table) fn record(
         if source[0].text.is_none() && sheet.has_percent_signs(column) {
             details.percentages.push(name.to_owned());
         }
+        if source[0].text.is_some() && !source[0].reads_text() && is_closed(tables, source) {
+            details.columns.closed.insert(name.to_owned());
+        }
         let Some((_, part)) = Column::grouped(source).next().and_then(Column::date_part) else {
             continue;
         };
+        if let (_, Some(zone)) = Moments::detect(sheet, column, part) {
+            details.columns.zones.insert(name.to_owned(), zone);
+        }
         match date_evidence(sheet, column) {
             OrderEvidence::Irrelevant => details.unordered_dates.push(name.to_owned()),
             OrderEvidence::Ambiguous(cell) if hints.date_order.is_none() && !has_dots(cell) => {
@@ -54,6 +67,17 @@ pub(in crate::formats::table) fn record(
     remarks
 }
 
+/// Whether nearly all filled cells of a column are among these categories, also in a test table.
+fn is_closed(tables: &Tables, inputs: &[Column]) -> bool {
+    let known = Categories::of(inputs);
+    tables.all().all(|LabelledRows { sheet, .. }| {
+        let Some(column) = sheet.find(Column::source(inputs)) else { return false };
+        let filled = (0..sheet.rows()).filter(|row| !sheet.text(*row, column).is_empty());
+        let unknown = filled.clone().filter(|row| known.find(sheet, *row, column).is_none());
+        unknown.count() * ROWS_PER_UNKNOWN <= filled.count()
+    })
+}
+
 /// No country writes the month first with dots, as in `03.04.2024`.
 fn has_dots(cell: &str) -> bool {
     !cell.contains(['/', '-'])
@@ -63,7 +87,7 @@ fn has_dots(cell: &str) -> bool {
 ///
 /// # Errors
 /// If neither the file, nor the training, nor the user decides it.
-pub(in crate::formats::table) fn date_order(
+pub(super) fn date_order(
     sheet: &Sheet,
     column: usize,
     (name, part): (&str, DatePart),
@@ -88,8 +112,6 @@ pub(in crate::formats::table) enum Scale {
     AsWritten,
     /// `17%` is 0.17, because the training had such fractions.
     Hundredths,
-    /// As written, though they look like the fractions of the training's percentages.
-    Doubtful,
 }
 
 impl Scale {
@@ -98,10 +120,10 @@ impl Scale {
         column: usize,
         inputs: &[Column],
         hints: &Hints,
-    ) -> Self {
+    ) -> Result<Self, DataError> {
         let had_signs = hints.percentages.iter().any(|name| name == Column::source(inputs));
         if had_signs == sheet.has_percent_signs(column) {
-            return Self::AsWritten;
+            return Ok(Self::AsWritten);
         }
 
         let range = Column::training_range(inputs);
@@ -110,13 +132,17 @@ impl Scale {
             let are_fractions = *range.end() > 2.0
                 && numbers.clone().any(|number| number.fract() != 0.0)
                 && numbers.all(|number| number.abs() <= 1.0);
-            return if are_fractions { Self::Doubtful } else { Self::AsWritten };
+            let reason = "it had percentages in training, and 0.17 may be 0.17% or 17%; write the percent sign";
+            return match are_fractions {
+                true => Err(sheet.error_at(None, Some(column), reason.to_owned())),
+                false => Ok(Self::AsWritten),
+            };
         }
 
         let [as_hundredths, as_written] = [Self::Hundredths, Self::AsWritten].map(|scale| {
             numbers.clone().filter(|number| range.contains(&scale.apply(*number))).count()
         });
-        if as_hundredths > as_written { Self::Hundredths } else { Self::AsWritten }
+        Ok(if as_hundredths > as_written { Self::Hundredths } else { Self::AsWritten })
     }
 
     pub(in crate::formats::table) fn apply(self, number: f64) -> f64 {
@@ -129,9 +155,6 @@ impl Scale {
             Self::AsWritten => None,
             Self::Hundredths => Some(format!(
                 "percentages in `{column}` are read as fractions (17% as 0.17), as the training had them"
-            )),
-            Self::Doubtful => Some(format!(
-                "`{column}` had percentages in training, so 0.17 is read as 0.17% (write 17% if that is meant)"
             )),
         }
     }

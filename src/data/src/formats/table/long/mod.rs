@@ -13,6 +13,7 @@ use super::{
     },
     division::capacity,
     encoder::{Encoder, Flaws},
+    identifiers::Subject,
     row_identity::{RowIdentities, distinct_share},
     rows::{LabelledRows, sketches},
     sheet::Sheet,
@@ -72,7 +73,6 @@ pub(super) fn encode(
     memory::require(count as u64 * row_bytes(job)).map_err(unreadable(file))?;
     let mut of_sample = RowIdentities::of(&tables.first, tables.test.as_ref(), job.subject());
     let Inputs { inputs, mut details, unused } = fit(job, &of_sample, remarks)?;
-    remarks.extend(job.neighbour_warning(&of_sample.identities.by_row, &unused));
     of_sample.adapt_to(&inputs, hints);
     let hints = &hints.clone().with_details(&details);
 
@@ -348,7 +348,7 @@ impl<'a> Scan<'a> {
     fn add(
         &mut self,
         LabelledRows { sheet, column, filter, .. }: &LabelledRows,
-        subject: Option<usize>,
+        subject: Option<Subject>,
         compared_texts: &[String],
         remarks: &mut Vec<Remark>,
         watch: &mut TryWatch<'_>,

@@ -23,6 +23,7 @@ use crate::{
         ColumnType, Expected, MAX_ROWS, Parsed, REPORTED_ROWS, SPLIT, WHOLE, refused, refused_at,
         too_many_columns,
     },
+    formats::table::inputs::free_text::announces_text,
     label::{
         targets::Task,
         vocabulary::{label_rank, may_name_label},
@@ -34,6 +35,10 @@ use crate::{
 
 const FLAT_ROWS: &str = "write one flat object for each row, as pandas does with to_json(FILE, \
                          orient=\"records\", lines=True), or save the table as CSV";
+
+/// How far nested objects are searched for a label.
+const SEARCHED_ROWS: usize = 20;
+const SEARCHED_DEPTH: usize = 8;
 
 /// Whether a text begins as JSON does. A header such as `[mm],[kg]` does not.
 pub(super) fn is_json(text: &str) -> bool {
@@ -117,6 +122,8 @@ struct Objects<'a> {
     listed: BTreeSet<usize>,
     /// The keys that have another value than a string somewhere.
     unquoted: BTreeSet<usize>,
+    /// The path of a key within an object, if that is named like a label or a text.
+    hidden: Option<String>,
     /// A list that stays a cell is shorter than this.
     item_limit: usize,
 }
@@ -134,6 +141,7 @@ impl<'a> Objects<'a> {
             nested: BTreeSet::new(),
             listed: BTreeSet::new(),
             unquoted: BTreeSet::new(),
+            hidden: None,
             item_limit: if expected.is_list || expected.task == Task::Multilabel {
                 usize::MAX
             } else {
@@ -155,10 +163,14 @@ impl<'a> Objects<'a> {
     }
 
     fn push(&mut self, column: usize, value: &RawValue) -> Result<(), DataError> {
+        if self.rows <= SEARCHED_ROWS && self.hidden.is_none() {
+            self.hidden = hidden_key(value, 0).map(|path| format!("{}{path}", self.keys[column]));
+        }
         match value.get().as_bytes() {
             [b'[', ..] if !self.nested.contains(&column) => self.push_list(column, value.get())?,
             [b'{' | b'[', ..] => drop(self.nested.insert(column)),
             b"null" => return Ok(()),
+            br#""inf""# | br#""-inf""# => self.grid.push(column, &unquoted(value.get()), true)?,
             [b'"', ..] => return self.grid.push(column, &unquoted(value.get()), false),
             bare => self.grid.push(column, value.get(), !bare.ends_with(b"e"))?,
         }
@@ -285,6 +297,20 @@ impl<'a> Objects<'a> {
             return Err(refused(self.file, reason));
         }
 
+        let is_label_open =
+            expected.targets.is_empty() && !expected.is_question && !expected.is_list;
+        if let Some(path) = &self.hidden
+            && is_label_open
+            && !header.iter().any(|name| may_name_label(name))
+        {
+            let reason = format!(
+                "`{}` lies in a nested object, which is not read, so it is not clear which column is the label; flatten \
+                 the rows, as pandas' json_normalize does, or name a flat column with --target COLUMN",
+                shown(path)
+            );
+            return Err(refused(self.file, reason));
+        }
+
         if self.order.is_empty() {
             return Err(refused(self.file, format!("it is JSON without rows; {FLAT_ROWS}")));
         }
@@ -308,6 +334,24 @@ impl<'a> Objects<'a> {
     }
 }
 
+/// The path, such as `.result.label`, of a key within `value` that is named like a label or a text.
+fn hidden_key(value: &RawValue, depth: usize) -> Option<String> {
+    let text = value.get();
+    if depth == SEARCHED_DEPTH || !text.starts_with(['{', '[']) {
+        return None;
+    }
+    let Parts(parts) = serde_json::from_str(text).ok()?;
+    if text.starts_with('[') {
+        return hidden_key(parts.first()?, depth + 1);
+    }
+    parts.as_chunks().0.iter().find_map(|[key, value]| {
+        let key = unquoted(key.get());
+        let is_telling = may_name_label(&key) || announces_text(&key);
+        let rest = hidden_key(value, depth + 1).or(is_telling.then(String::new))?;
+        Some(format!(".{key}{rest}"))
+    })
+}
+
 /// The text of a JSON string. One with an escape that stands for no character stays as it is written.
 fn unquoted(string: &str) -> Cow<'_, str> {
     let inner = string.get(1..string.len().saturating_sub(1)).unwrap_or_default();
@@ -318,7 +362,7 @@ fn unquoted(string: &str) -> Cow<'_, str> {
     }
 }
 
-/// Python writes `NaN` and `Infinity`, which JSON lacks. They become `null`.
+/// Python writes `NaN` and `Infinity`, which JSON lacks. They become `null` and a string.
 fn without_non_numbers(text: &str) -> Cow<'_, str> {
     if !text.contains("NaN") && !text.contains("Infinity") {
         return Cow::Borrowed(text);
@@ -333,7 +377,12 @@ fn without_non_numbers(text: &str) -> Cow<'_, str> {
         let mut words = ["NaN", "Infinity", "-Infinity"].into_iter();
         let word = words.find(|word| !is_quoted && bytes[at..].starts_with(word.as_bytes()));
         if let Some(word) = word {
-            valid.extend([&text[copied..at], "null"]);
+            let spelt = match word {
+                "Infinity" => "\"inf\"",
+                "-Infinity" => "\"-inf\"",
+                _ => "null",
+            };
+            valid.extend([&text[copied..at], spelt]);
             copied = at + word.len();
         }
         is_quoted ^= *byte == b'"';

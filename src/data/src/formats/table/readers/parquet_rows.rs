@@ -128,6 +128,7 @@ fn table_of(parquet: &ParquetFile, records: Records) -> Parsed {
     });
     Parsed {
         types: parquet.types().collect(),
+        zones: parquet.zones().clone(),
         remarks: parquet.remarks().into_iter().chain(photos).collect(),
         ..Parsed::of_rows(header, records, b',')
     }

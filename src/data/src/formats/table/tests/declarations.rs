@@ -90,13 +90,15 @@ fn three_digits_beside_a_currency_are_thousands() {
 }
 
 #[test]
-fn a_spike_gets_a_warning_that_names_its_cure() {
+fn a_likely_code_is_refused_with_the_flag_for_each_answer() {
     let hints = &with_task(Task::Regression);
     for code in ["-200", "-1", "9999", "-999.0"] {
         let text = prices("#.5", code);
         let value = code.trim_end_matches(".0");
-        let warning = warnings(&read(&text, hints).unwrap());
-        assert!(warning.contains(&format!("--missing 'price={value}'")), "{warning}");
+        says(&text, hints, &format!("refused .. --missing 'price={value}' .. --numeric 'price'"));
+        let real = declaring(Task::Regression, |it| it.numeric = vec!["price".to_owned()]);
+        let real = read(&text, &real).unwrap();
+        assert_eq!((real.sample_count(), &*warnings(&real)), (200, ""));
         for item in [value.to_owned(), format!("price={value}")] {
             let cured = read(&text, &missing(Task::Regression, &item)).unwrap();
             assert_eq!((cured.sample_count(), &*warnings(&cured)), (171, ""));

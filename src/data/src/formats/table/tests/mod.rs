@@ -6,6 +6,8 @@ mod dialects;
 mod folders;
 mod groups;
 mod labels;
+mod new_rows;
+mod roles;
 mod targets;
 mod texts;
 
@@ -17,6 +19,21 @@ use crate::formats::spreadsheet::Spreadsheet;
 /// A plant's sizes, its colour and its kind.
 const PLANTS: &str = "length,colour,kind\n\
     1.5,red,oak\n2.5,blue,elm\n3.5,red,oak\n4.5,,elm\n5.5,blue,oak\n6.5,red,elm\n";
+
+/// Pseudo-random numbers that follow from a seed.
+struct Draws(blake3::OutputReader);
+
+impl Draws {
+    fn new(seed: usize) -> Self {
+        Self(blake3::Hasher::new().update(&(seed as u64).to_le_bytes()).finalize_xof())
+    }
+
+    fn below(&mut self, end: usize) -> usize {
+        let mut bytes = [0; 4];
+        self.0.fill(&mut bytes);
+        u32::from_le_bytes(bytes) as usize % end
+    }
+}
 
 pub(super) fn open(text: &str, label: Option<&str>) -> Result<Data, DataError> {
     open_bytes(text.as_bytes(), label)
