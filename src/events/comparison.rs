@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::RankMetric;
+
 /// Runs side by side. Half of the test samples, the validation half, ranks them; the other half only reports.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -14,8 +16,11 @@ pub struct Comparison {
     pub name: Option<String>,
     /// Whether every run has ended, and the checks are done.
     pub complete: bool,
-    /// `accuracy`, `r2` or `micro_f1`. A higher score is better.
-    pub metric: String,
+    /// The metric of all scores: `accuracy`, `balanced_accuracy`, `auc`, `r2`, `micro_f1`, `macro_f1` or `map`, where higher is better, or `log_loss`, `mae` or `rmse`.
+    pub metric: RankMetric,
+    /// The metric of the curves: `accuracy`, `r2` or `micro_f1`. Null in a log of version 0.8, where it is `metric`.
+    #[serde(default)]
+    pub curve_metric: Option<RankMetric>,
     /// The settings that differ.
     pub varied: Vec<String>,
     /// The samples of the validation half.
@@ -30,6 +35,12 @@ pub struct Comparison {
     pub groups: Vec<ComparedGroup>,
     /// All runs, in the order of their settings.
     pub runs: Vec<ComparedRun>,
+    /// The warnings of the runs, each once and with the runs that have it, and those about the comparison.
+    #[serde(default)]
+    pub warnings: Vec<String>,
+    /// Further sentences: about the best run, about groups with the same model, and about the noise.
+    #[serde(default)]
+    pub notes: Vec<String>,
 }
 
 /// Runs that differ only in their seed.
@@ -48,8 +59,11 @@ pub struct ComparedGroup {
     pub spread: Option<f64>,
     /// Their mean score on the test half, or null.
     pub test: Option<f64>,
-    /// Whether it is behind the first group by at most two standard errors, of samples and seeds together.
+    /// Whether chance explains its distance from the first group: by the samples, the seeds and the number of groups.
     pub within_noise: bool,
+    /// If an earlier group has the very same models and scores, the id of its best run; otherwise null.
+    #[serde(default)]
+    pub same_model_as: Option<String>,
 }
 
 /// One run of a comparison.
@@ -72,6 +86,15 @@ pub struct ComparedRun {
     pub validation: Option<f64>,
     /// Its score on the test half, or null.
     pub test: Option<f64>,
+    /// Its scores on the test half by all metrics of its task.
+    #[serde(default)]
+    pub test_scores: BTreeMap<RankMetric, f64>,
+    /// The warnings that `train` gives for it. Only the machine that has read the files has those about the data.
+    #[serde(default)]
+    pub warnings: Vec<String>,
+    /// What `train` notes about its score, such as the classes that it misses.
+    #[serde(default)]
+    pub notes: Vec<String>,
     /// Why it has diverged, or null.
     pub reason: Option<String>,
     /// Up to 48 epochs, each with the score that `train` reports for it.
@@ -81,11 +104,6 @@ pub struct ComparedRun {
 /// As in `lr=0.003 seed=2`.
 pub(crate) fn settings_in_words(settings: &BTreeMap<String, String>) -> String {
     Vec::from_iter(settings.iter().map(|(flag, value)| format!("{flag}={value}"))).join(" ")
-}
-
-/// A score of this metric, as in `93.10 %` or `0.812`.
-pub(crate) fn score_in_words(metric: &str, score: f64) -> String {
-    if metric == "r2" { format!("{score:.3}") } else { format!("{:.2} %", 100.0 * score) }
 }
 
 impl Comparison {
@@ -105,10 +123,14 @@ impl ComparedRun {
     }
 
     /// Its label and its result.
-    pub(crate) fn in_words(&self, metric: &str) -> String {
+    pub(crate) fn in_words(&self, metric: RankMetric) -> String {
         let result = match (self.test, &self.reason) {
             (Some(test), _) => {
-                format!("{} on samples that chose nothing", score_in_words(metric, test))
+                format!(
+                    "{} {} on samples that chose nothing",
+                    metric.title(),
+                    metric.in_words(test)
+                )
             }
             (None, Some(reason)) => reason.clone(),
             (None, None) => self.state.clone(),

@@ -10,6 +10,7 @@ pub(crate) mod notes;
 mod page_tests;
 mod parts;
 pub(crate) mod progress;
+mod rank_metric;
 mod rate;
 pub(crate) mod report_parts;
 pub(crate) mod reports;
@@ -24,8 +25,8 @@ use crate::{
 };
 use parts::is_false;
 
+pub(crate) use comparison::settings_in_words;
 pub use comparison::{ComparedGroup, ComparedRun, Comparison};
-pub(crate) use comparison::{score_in_words, settings_in_words};
 pub(crate) use note::{Headline, Topic};
 #[doc(hidden)]
 pub use note::{Note, NoteKind};
@@ -33,6 +34,7 @@ pub use parts::{
     ClassSummary, ConfusedPair, Former, GoodnessSummary, JobState, LayerGoodness, LinkTraffic,
     MachinePace, StageProgress, Stopped,
 };
+pub use rank_metric::RankMetric;
 pub(crate) use rate::{PROGRESS, StepRate, speed};
 pub use stage::Stage;
 

@@ -96,6 +96,20 @@ impl Note {
         self.headlines.get_or_insert_default().push(Headline { topic, text: text.into() });
         self
     }
+
+    /// What a terminal shows of it. A note without headlines is shown whole, or not at all.
+    pub(crate) fn into_headlines(self) -> Vec<Headline> {
+        let topic = match self.kind {
+            Some(NoteKind::Routine) => None,
+            Some(NoteKind::Progress) => Some(Topic::Task),
+            Some(NoteKind::IfPoor) => Some(Topic::IfPoor),
+            Some(NoteKind::Exposure) => Some(Topic::Sharing),
+            Some(NoteKind::Started | NoteKind::Status) | None => Some(Topic::Remark),
+        };
+        self.headlines.unwrap_or_else(|| {
+            Vec::from_iter(topic.map(|topic| Headline { topic, text: self.message }))
+        })
+    }
 }
 
 impl From<String> for Note {

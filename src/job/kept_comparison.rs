@@ -1,4 +1,4 @@
-//! Compares runs that this machine keeps, by scoring their models as a sweep would.
+//! Compares several sweeps, and runs that this machine keeps. Those are scored as a sweep would score them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,17 +7,18 @@ use ffp2p_proto::sweep::MAX_RUNS;
 use crate::{
     data::Data,
     env::Env,
-    events::{Comparison, Event, log_file},
-    model::{SplitScore, Which, main_score, metric_of},
+    events::{Comparison, Event, RankMetric, log_file, notes::warnings},
+    ff::Objective,
+    model::{Findings, Which, main_score},
     node::{
         JoinError,
         sweep::{
-            Curve, Outcome, SetFacts, Settings,
-            comparison::{Row, RowState, compare},
+            Curve, Member, Outcome, SetFacts, Settings,
+            comparison::{Row, RowState, choose_metric, compare},
             looking::saved_rows,
         },
     },
-    spec::{self, Spec},
+    spec::{self, Spec, name_of},
     store::{
         KeptRun, Origin,
         kept::{assembly::assemble, choice::is_meant, listing::kept_runs, summary::Summary},
@@ -29,18 +30,71 @@ use crate::{
     },
 };
 
-/// Whether `name` matches several kept runs. It scores nothing.
-pub(crate) fn matches_several_runs(env: &Env, name: &str) -> bool {
-    kept_runs(env).iter().filter(|run| is_named(env, run, name)).count() > 1
+/// The most runs in one comparison.
+const MAX_COMPARED: usize = 16 * MAX_RUNS;
+
+/// How many kept runs have this name or id prefix. It scores nothing.
+pub(crate) fn count_kept(env: &Env, name: &str) -> usize {
+    kept_runs(env).iter().filter(|run| is_named(env, run, name)).count()
 }
 
 fn is_named(env: &Env, run: &KeptRun, name: &str) -> bool {
     is_meant(&run.id().to_string(), Summary::of(env, run).name.as_deref(), Some(name))
 }
 
-/// Compares all kept runs that have one of these names or id prefixes.
-pub(crate) fn compare_kept(env: &Env, names: &[String]) -> Result<Comparison, JoinError> {
-    let env = &env.remembering_data();
+/// Compares the runs of these sweeps, and all kept runs that have one of these names or id prefixes.
+pub(crate) fn compare_named(
+    env: &Env,
+    sweeps: &[Member],
+    names: &[String],
+    metric: Option<RankMetric>,
+) -> Result<Comparison, JoinError> {
+    let mut all = Vec::new();
+    for member in sweeps {
+        all.extend(member.plan().runs().iter().map(|run| run.spec.clone()).zip(member.rows()));
+    }
+    all.extend(kept_rows(&env.remembering_data(), names, metric)?);
+    check_comparable(&Vec::from_iter(all.iter().map(|(spec, _)| spec)), MAX_COMPARED)?;
+
+    let (specs, mut rows) = without_repeats(all);
+    let varied = BTreeSet::from_iter(rows.iter().flat_map(|row| row.settings.keys().cloned()));
+    for (row, mut settings) in rows.iter_mut().zip(differences(&specs, &varied)) {
+        // A sweep also knows the settings that a spec does not record, such as the ignored columns.
+        settings.append(&mut row.settings);
+        row.settings = settings;
+    }
+    Ok(compare(&rows, choose_metric(&rows, metric).map_err(JoinError::Input)?))
+}
+
+/// A run that is in several sweeps has the settings that each of them varies.
+fn without_repeats(all: Vec<(Spec, Row)>) -> (Vec<Spec>, Vec<Row>) {
+    let mut places = BTreeMap::new();
+    let (mut specs, mut rows) = (Vec::new(), Vec::<Row>::new());
+    for (spec, mut row) in all {
+        let place = *places.entry(spec.run_id()).or_insert(rows.len());
+        if let Some(earlier) = rows.get_mut(place) {
+            earlier.settings.append(&mut row.settings);
+        } else {
+            specs.push(spec);
+            rows.push(row);
+        }
+    }
+    (specs, rows)
+}
+
+fn check_comparable(specs: &[&Spec], most: usize) -> Result<(), JoinError> {
+    if specs.len() > most || specs.iter().any(|spec| spec.task() != specs[0].task()) {
+        let text = format!("name at most {most} runs, all of one task, by their ids");
+        return Err(JoinError::Input(text));
+    }
+    Ok(())
+}
+
+fn kept_rows(
+    env: &Env,
+    names: &[String],
+    metric: Option<RankMetric>,
+) -> Result<Vec<(Spec, Row)>, JoinError> {
     let mut runs = kept_runs(env);
     runs.reverse();
     if let Some(name) = names.iter().find(|name| !runs.iter().any(|run| is_named(env, run, name))) {
@@ -49,56 +103,84 @@ pub(crate) fn compare_kept(env: &Env, names: &[String]) -> Result<Comparison, Jo
         )));
     }
     runs.retain(|run| names.iter().any(|name| is_named(env, run, name)));
-    if runs.len() > MAX_RUNS
-        || runs.iter().any(|run| metric_of(&run.spec) != metric_of(&runs[0].spec))
-    {
-        return Err(JoinError::Input(format!(
-            "name at most {MAX_RUNS} runs, all of one task, by their ids"
-        )));
-    }
+    check_comparable(&Vec::from_iter(runs.iter().map(|run| &run.spec)), MAX_RUNS)?;
 
     let mut of_sweeps = saved_rows(env);
     let mut rows = Vec::new();
-    for (run, settings) in runs.iter().zip(differences(&runs)) {
-        rows.push(match of_sweeps.remove(&run.id()) {
-            Some(row) => row.with_settings(settings),
-            None => scored(env, run, settings)?,
-        });
+    for run in runs {
+        let known = of_sweeps.remove(&run.id());
+        let mut row = match known.filter(|row| metric.is_none_or(|metric| !row.lacks(metric))) {
+            Some(row) => row,
+            None => scored(env, &run)?,
+        };
+        row.settings.clear();
+        rows.push((run.spec, row));
     }
-    Ok(compare(rows, &runs[0].spec))
+    Ok(rows)
 }
 
-/// For each run, its values of the settings that differ. What merely follows from other settings is left out.
-fn differences(runs: &[KeptRun]) -> Vec<Settings> {
-    let of_run = |spec: &Spec| {
-        let data = ("data".to_owned(), (spec.data.chars().take(24).collect(), false));
-        let all =
-            spec::settings(spec, None).into_iter().map(|it| (it.flag, (it.value, it.is_default)));
-        BTreeMap::<_, (String, bool)>::from_iter(all.chain([data]))
-    };
-    let all = Vec::from_iter(runs.iter().map(|run| of_run(&run.spec)));
-    let typed =
-        all.iter().flatten().filter(|(_, (_, is_default))| !is_default).map(|(flag, _)| flag);
-    let value = |run: &BTreeMap<String, (String, bool)>, flag: &String| {
-        run.get(flag).map(|(value, _)| value.clone())
-    };
-    let varied = BTreeSet::from_iter(
-        typed.filter(|flag| all.iter().any(|run| value(run, flag) != value(&all[0], flag))),
-    );
+/// A run's value of each setting, and whether it is the default.
+fn values_of(spec: &Spec) -> BTreeMap<String, (String, bool)> {
+    let mut values = BTreeMap::new();
+    // A spec leaves these out if they have their defaults.
+    if spec.network.objective == Objective::Goodness {
+        let contrast = spec.network.layers.contrast();
+        for (flag, value) in [
+            ("goodness", Some(name_of(&contrast.goodness))),
+            ("loss", Some(name_of(&contrast.loss))),
+            ("negative-data", Some(name_of(&contrast.negative_data))),
+            ("threshold", contrast.used_threshold().map(|it| it.to_string())),
+            (
+                "goodness-scale",
+                contrast.used_threshold().is_none().then(|| contrast.scale.to_string()),
+            ),
+        ] {
+            values.extend(value.map(|value| (flag.to_owned(), (value, true))));
+        }
+    }
 
-    let settings = all.iter().map(|run| {
-        varied.iter().filter_map(|flag| Some(((*flag).clone(), value(run, flag)?))).collect()
-    });
-    settings.collect()
+    let all = spec::settings(spec, None).into_iter();
+    values.extend(all.map(|it| (it.flag, (it.value, it.is_default))));
+    values.insert("data".to_owned(), (spec.data.chars().take(24).collect(), false));
+    values
 }
 
-fn scored(env: &Env, run: &KeptRun, settings: Settings) -> Result<Row, JoinError> {
+/// For each run, its values of the settings that differ, and of those in `varied`. What merely follows from other settings
+/// is left out.
+fn differences(specs: &[Spec], varied: &BTreeSet<String>) -> Vec<Settings> {
+    let all = Vec::from_iter(specs.iter().map(values_of));
+    let typed = all.iter().flatten().filter(|(_, (_, is_default))| !is_default);
+    let typed = BTreeSet::from_iter(typed.map(|(flag, _)| flag).chain(varied));
+
+    let mut settings = vec![Settings::new(); all.len()];
+    for flag in typed {
+        let values = Vec::from_iter(all.iter().map(|run| run.get(flag).map(|it| it.0.as_str())));
+        if !varied.contains(flag) && values.iter().all(|value| *value == values[0]) {
+            continue;
+        }
+        // A spec records a switch only in its unusual position.
+        let usual = match values.iter().flatten().next() {
+            Some(&"true") => Some("false"),
+            Some(&"false") => Some("true"),
+            _ => None,
+        };
+        for (own, value) in settings.iter_mut().zip(values) {
+            own.extend(value.or(usual).map(|value| (flag.clone(), value.to_owned())));
+        }
+    }
+    settings
+}
+
+fn scored(env: &Env, run: &KeptRun) -> Result<Row, JoinError> {
     let id = run.id().short();
     let data = data_of(env, run)?.ok_or_else(|| {
         JoinError::Input(format!("the data of run {id} have moved or changed, so it cannot be scored; name the other runs by their ids"))
     })?;
     let set = SetFacts::of(&data);
-    let mut row = Row::new(run.id(), settings, &set);
+    let mut row = Row::new(run.id(), &run.spec, &set, set.parts().usual_metric(&data));
+    if let Event::Warnings { data, split } = warnings(data.remarks()) {
+        row.warnings = [data, split].concat();
+    }
     row.curve = curve_of(run);
     if !run.is_complete() {
         row.state = RowState::Waiting;
@@ -110,9 +192,9 @@ fn scored(env: &Env, run: &KeptRun, settings: Settings) -> Result<Row, JoinError
     }
 
     let model = assemble(env, &run.spec, &run.stores, false, Which::Best)?;
-    let score = SplitScore::of(env, &model, &data, set.parts(), &env.pool());
-    let score = score.map_err(|error| JoinError::Input(format!("run {id}: {error}")))?;
-    row.state = RowState::Ended(Outcome::Done { model: model.hash().to_string(), score });
+    let findings = Findings::of(env, &model, &data, set.parts(), &env.pool());
+    let findings = findings.map_err(|error| JoinError::Input(format!("run {id}: {error}")))?;
+    row.state = RowState::Ended(Outcome::done(&model, findings));
     Ok(row)
 }
 

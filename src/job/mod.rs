@@ -14,6 +14,8 @@ mod run;
 pub(crate) mod session;
 mod shared;
 mod sweep;
+mod sweep_grid;
+mod sweep_notes;
 mod unfinished;
 
 use crate::{
@@ -22,7 +24,7 @@ use crate::{
 };
 
 #[cfg(feature = "cli")]
-pub(crate) use kept_comparison::{compare_kept, matches_several_runs};
+pub(crate) use kept_comparison::{compare_named, count_kept};
 pub use options::Job;
 #[cfg(feature = "cli")]
 pub(crate) use preparation::check_out_room;
@@ -30,7 +32,9 @@ pub(crate) use preparation::{Mode, PreparedJob, check_out, invite_helpers};
 pub(crate) use run::prepare_with_best_weights;
 pub use sweep::Sweep;
 #[cfg(feature = "cli")]
-pub(crate) use sweep::{Ended, NO_TEST_SAMPLES, Venue, of_run};
+pub(crate) use sweep::{Ended, NO_TEST_SAMPLES, Venue};
+#[cfg(feature = "cli")]
+pub(crate) use sweep_grid::fit_grid;
 
 /// Why a [`Job`] gave no model. Messages name the flags of the program.
 ///

@@ -1,6 +1,14 @@
 //! A sweep, from its settings to its comparison: alone, or with the machines that join.
 
-use std::{collections::BTreeMap, sync::Arc, thread::sleep, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    thread::sleep,
+    time::Duration,
+};
 
 use ffp2p_net::Machine;
 use ffp2p_proto::{BlobRef, Hash, sweep::MAX_RUNS};
@@ -10,15 +18,15 @@ use super::{
     JobError,
     options::Job,
     preparation::{Mode, PreparedJob},
+    sweep_grid::fit_grid,
+    sweep_notes::SweepNotes,
 };
 use crate::{
     backbone::blob_of,
     cache::models::{keep_in_memory, keep_model, kept_model},
     env::{Cancelled, Env},
     events::{
-        Comparison, Event, EventSink, Note,
-        notes::note,
-        progress::{Gauge, Tracker},
+        Comparison, EventSink, Note, RankMetric, Topic, notes::note, progress::Tracker,
         settings_in_words,
     },
     model::{Model, ModelError, Which, baseline_file},
@@ -42,7 +50,8 @@ use crate::{
         naming::{host_name, numbered},
     },
     train::{
-        config::{RunConfig, SpecArgsError},
+        advice::{possibly_seen, setting_notes},
+        config::RunConfig,
         prepare::{fine_tuning::late_fit::fit, record_seen},
     },
 };
@@ -77,6 +86,7 @@ pub(crate) const NO_TEST_SAMPLES: &str =
 pub struct Sweep {
     pub(crate) job: Job,
     pub(crate) axes: Vec<Vec<RunConfig>>,
+    pub(crate) metric: Option<RankMetric>,
 }
 
 /// How the machine that asks for a sweep takes part in it.
@@ -84,6 +94,8 @@ pub(crate) struct Venue<'a> {
     /// `None` on one machine.
     pub(crate) network: Option<(&'a Network, ffp2p_proto::Config, tokio::runtime::Handle)>,
     pub(crate) nice: bool,
+    /// Called when the training begins. Its flag then ends the sweep, which first stores the run in training.
+    pub(crate) stop_flag: &'a dyn Fn() -> Arc<AtomicBool>,
 }
 
 /// What a complete sweep has found.
@@ -102,10 +114,17 @@ impl Sweep {
 
     /// A sweep of only this job.
     pub fn new(job: Job) -> Self {
-        Self { job, axes: Vec::new() }
+        Self { job, axes: Vec::new(), metric: None }
     }
 
-    /// Combines each run so far with each of these settings, which override the job's.
+    /// Ranks the runs by this metric. The default is the accuracy, R² or micro-F1; with rare classes, the AUC or the
+    /// balanced accuracy.
+    pub fn metric(self, metric: RankMetric) -> Self {
+        Self { metric: Some(metric), ..self }
+    }
+
+    /// Combines each run so far with each of these settings, which override the job's. A setting is left out of the
+    /// runs to which it does not apply.
     pub fn vary(mut self, values: impl IntoIterator<Item = SpecBuilder>) -> Self {
         // One more than the most is enough to refuse it.
         let values = values.into_iter().take(MAX_RUNS + 1);
@@ -117,9 +136,9 @@ impl Sweep {
     /// Trains all runs on this machine, as [`Job::train`]. Returns their comparison, and the best model unless all have diverged.
     ///
     /// # Errors
-    /// If any combination is wrong, there are too many, or the job is cancelled.
+    /// If a value suits no run, there are too many runs, or the job is cancelled.
     pub fn train(&self, sink: impl EventSink) -> Result<(Comparison, Option<Model>), JobError> {
-        let venue = Venue { network: None, nice: false };
+        let venue = Venue { network: None, nice: false, stop_flag: &Arc::default };
         let env = self.job.env()?.interruptible();
         let ended = self.run(&env, &venue, &mut Tracker::new(Box::new(sink)), &mut |_| ())?;
         Ok((ended.comparison, ended.best))
@@ -146,6 +165,7 @@ impl Sweep {
         let venue = Venue {
             network: Some((&lan.network, protocol, runtime.handle().clone())),
             nice: false,
+            stop_flag: &Arc::default,
         };
         let env = sweep.job.env()?.interruptible();
         let ended = sweep.run(&env, &venue, &mut Tracker::new(Box::new(sink)), &mut |_| ())?;
@@ -199,7 +219,8 @@ impl Sweep {
         sink: &mut dyn EventSink,
         show: &mut dyn FnMut(&Comparison),
     ) -> Result<Ended, JoinError> {
-        let member = self.start(env, venue, sink)?;
+        let (member, told) = self.start(env, venue, sink)?;
+        let stop = (venue.stop_flag)();
         let _working = Working::new();
         member.set_active(true);
 
@@ -211,7 +232,7 @@ impl Sweep {
         let mut reporter = Reporter::default();
         let mut losses = 0;
         let best = loop {
-            await_completion(&member, &mut reporter, waits.as_mut(), sink, show)?;
+            await_completion(&member, &mut reporter, waits.as_mut(), &stop, sink, show)?;
             let Some(run) = member.best() else { break None };
             if let Some(model) = member.local_model(run, Which::Best) {
                 break Some((run, model?));
@@ -226,6 +247,13 @@ impl Sweep {
         };
 
         let comparison = reporter.into_comparison().ok_or(Cancelled)?;
+        for warning in comparison.warnings.iter().filter(|text| !told.contains(*text)) {
+            note(sink, Note::about(Topic::Warning, warning));
+        }
+        for text in &comparison.notes {
+            note(sink, text.as_str());
+        }
+
         Catalogue::of(env).amend(&self.entry(member.plan(), venue), |entry| entry.percent = 100);
         let (run, best) = best.unzip();
         let is_stored = Storage::from_flag(self.job.store.as_deref()) != Storage::Memory;
@@ -248,21 +276,22 @@ impl Sweep {
         }
     }
 
-    /// Prepares all runs, records the sweep, and starts this machine's member.
+    /// Prepares all runs, records the sweep, and starts this machine's member. Also returns what the user was told.
     fn start(
         &self,
         env: &Env,
         venue: &Venue<'_>,
         sink: &mut dyn EventSink,
-    ) -> Result<Member, JoinError> {
+    ) -> Result<(Member, BTreeSet<String>), JoinError> {
         let _runtime = venue.network.as_ref().map(|(.., runtime)| runtime.enter());
         let network = venue.network.as_ref().map(|(network, ..)| *network);
-        let mut prepared = Prepared::default();
+        let mut prepared = Prepared { metric: self.metric, ..Prepared::default() };
         let mut first = self.prepare(&env.remembering_data(), network, &mut prepared, sink)?;
-        let Prepared { runs, sets, inputs } = prepared;
+        let Prepared { runs, sets, inputs, metric, warnings, told } = prepared;
+        let metric = metric.ok_or(Cancelled)?;
         let protocol = venue.network.as_ref().map(|(_, protocol, _)| protocol.clone());
         let space = protocol.clone().unwrap_or_default().copy_bytes;
-        let plan = Arc::new(Plan::new(self.name(), &runs, sets, space).map_err(input)?);
+        let plan = Arc::new(Plan::new(self.name(), &runs, sets, metric, space).map_err(input)?);
 
         let catalogue = Catalogue::of(env);
         let storage = Storage::from_flag(self.job.store.as_deref());
@@ -310,8 +339,9 @@ impl Sweep {
             None => Member::alone(env, plan, options),
         }?;
         member.set_inputs(inputs);
+        member.set_warnings(warnings);
         Saved::prune_asked(env);
-        Ok(member)
+        Ok((member, told))
     }
 
     /// Returns the first job, which holds the sweep's place in the catalogue and its announcement.
@@ -323,22 +353,30 @@ impl Sweep {
         sink: &mut dyn EventSink,
     ) -> Result<PreparedJob, JoinError> {
         let mut first = None;
-        let mut sink = LaterRuns { sink, is_first: true };
+        let mut notes = SweepNotes::new(sink);
         let earlier = EarlierSweeps::find(env);
-        for (job, settings) in self.jobs()? {
+        let changes = fit_grid(self.jobs()?, &mut |job, settings| {
             let mode = match network {
                 Some(network) if first.is_none() => Mode::Node(network),
                 Some(network) => Mode::Project(network),
                 None => Mode::Alone,
             };
-            let added = job.prepare(env, mode, &mut sink).and_then(|mut ready| {
-                earlier.restore(&mut ready.run.spec);
-                job.check_spec(&ready.run.spec, network.is_some())?;
-                prepared.add(env, &ready.run, &settings, sink.sink)?;
-                Ok(ready)
-            });
-            first.get_or_insert(added.map_err(|error| of_run(&settings, error))?);
-            sink.is_first = false;
+            notes.begin_run(settings, first.is_none());
+            let mut ready = job.prepare(env, mode, &mut notes)?;
+            earlier.restore(&mut ready.run.spec);
+            job.check_spec(&ready.run.spec, network.is_some())?;
+            for found in setting_notes(&ready.run.spec).into_iter().chain(possibly_seen(&ready.run))
+            {
+                notes.take_note(found);
+            }
+            prepared.add(env, &ready.run, settings, &mut notes)?;
+            first.get_or_insert(ready);
+            Ok(())
+        })?;
+
+        prepared.told = notes.into_told();
+        for text in changes {
+            note(sink, text);
         }
         first.ok_or_else(|| Cancelled.into())
     }
@@ -349,6 +387,7 @@ fn await_completion(
     member: &Member,
     reporter: &mut Reporter,
     mut waits: Option<&mut WaitWatch>,
+    stop: &AtomicBool,
     sink: &mut dyn EventSink,
     show: &mut dyn FnMut(&Comparison),
 ) -> Result<(), JoinError> {
@@ -364,7 +403,7 @@ fn await_completion(
         }
         if let Some(error) = member.take_failure() {
             return Err(error);
-        } else if member.is_closed() {
+        } else if member.is_closed() || stop.load(Relaxed) {
             return Err(Cancelled.into());
         }
 
@@ -392,20 +431,17 @@ fn input(text: impl Into<String>) -> JoinError {
     JoinError::Input(text.into())
 }
 
-/// Says which combination a wrong setting belongs to.
-pub(crate) fn of_run(settings: &Settings, error: JoinError) -> JoinError {
-    if settings.is_empty() || !matches!(error, JoinError::Spec(SpecArgsError::Spec(_))) {
-        return error;
-    }
-    input(format!("with {}: {error}", settings_in_words(settings)))
-}
-
 /// The runs that are prepared so far.
 #[derive(Default)]
 struct Prepared {
     runs: Vec<PlannedRun>,
     sets: BTreeMap<String, SetFacts>,
     inputs: SweepInputs,
+    /// The typed metric, or else the usual one of the first run's data.
+    metric: Option<RankMetric>,
+    /// The warnings of each run.
+    warnings: Vec<Vec<String>>,
+    told: BTreeSet<String>,
 }
 
 impl Prepared {
@@ -414,17 +450,24 @@ impl Prepared {
         env: &Env,
         run: &Run,
         settings: &Settings,
-        sink: &mut dyn EventSink,
+        notes: &mut SweepNotes<'_>,
     ) -> Result<(), JoinError> {
         if let Some(same) = self.runs.iter().find(|other| other.spec == run.spec) {
             let [one, other] = [settings, &same.settings].map(settings_in_words);
-            note(sink, format!("{one} gives the same run as {other}, and is left out"));
+            note(notes.inner(), format!("{one} gives the same run as {other}, and is left out"));
             return Ok(());
         }
         if !self.sets.contains_key(&run.spec.data) {
             let facts = SetFacts::of(&run.data);
             if !facts.can_compare() {
                 return Err(input(NO_TEST_SAMPLES));
+            }
+            match self.metric {
+                None => self.metric = Some(facts.parts().usual_metric(&run.data)),
+                Some(typed) if self.runs.is_empty() => {
+                    facts.parts().check_metric(typed, &run.data).map_err(input)?;
+                }
+                Some(_) => {}
             }
             self.sets.insert(run.spec.data.clone(), facts);
         }
@@ -437,6 +480,7 @@ impl Prepared {
         record_seen(env, run);
         self.inputs.add(env, &planned, run.clone());
         self.runs.push(planned);
+        self.warnings.push(notes.warnings().to_vec());
         check_runs(&self.runs).map_err(input)
     }
 }
@@ -459,30 +503,4 @@ fn keep_quick_model(env: &Env, run: &Run) -> Result<Option<BlobRef>, JoinError> 
         keep_in_memory(env, blob.hash, file);
     }
     Ok(Some(blob))
-}
-
-/// Passes on all that the first run's preparation reports, and of the others only what shows that work goes on.
-struct LaterRuns<'a> {
-    sink: &'a mut dyn EventSink,
-    is_first: bool,
-}
-
-impl EventSink for LaterRuns<'_> {
-    fn on_event(&mut self, event: &Event) {
-        if self.is_first
-            || matches!(event, Event::Stage(_) | Event::Fetching { .. } | Event::Waiting { .. })
-        {
-            self.sink.on_event(event);
-        }
-    }
-
-    fn take_note(&mut self, note: Note) {
-        if self.is_first {
-            self.sink.take_note(note);
-        }
-    }
-
-    fn gauge(&self) -> Gauge {
-        self.sink.gauge()
-    }
 }

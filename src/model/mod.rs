@@ -1,7 +1,11 @@
 //! A trained model: loading, saving, evaluation and prediction.
 
+#[cfg(feature = "net")]
+mod class_metrics;
 mod error;
 mod export_hint;
+#[cfg(feature = "net")]
+mod findings;
 mod formats;
 mod initial_weights;
 mod labels;
@@ -19,6 +23,8 @@ mod tuning;
 pub(crate) use crate::ff::{Fit, HeldOut};
 pub use error::ModelError;
 pub(crate) use export_hint::{how_to_export, quoted};
+#[cfg(feature = "net")]
+pub(crate) use findings::Findings;
 pub use formats::Format;
 pub(crate) use formats::{FileKind, TRANSFORMERS_FILES, check_transformers_folder, npy_header};
 pub(crate) use initial_weights::{begin_like, begin_with, renew_start};
@@ -35,7 +41,7 @@ pub use scoring::other_correct;
 pub(crate) use scoring::{baseline_metrics, eval_event, score, scored_samples, shares_last_score};
 #[cfg(feature = "net")]
 pub(crate) use split_score::{
-    SplitScore, TestParts, VALIDATION_PARTS, from_millionths, main_score, metric_of,
+    SplitScore, TestParts, VALIDATION_PARTS, from_millionths, main_score, scale_of, unit_of,
 };
 pub use trained_network::Model;
 pub(crate) use trained_network::Stored;

@@ -42,14 +42,14 @@ impl Results {
         Self { rows: vec![BTreeMap::new(); classes], answered: vec![0; classes], ..Self::default() }
     }
 
-    /// Adds the answers for `samples`, which index into `labels`.
+    /// Adds the answers for `samples`, which index into `labels`. Returns their probabilities.
     pub(super) fn add(
         &mut self,
         spec: &Spec,
         samples: &[u32],
         labels: &[Label],
         answers: &Answers,
-    ) {
+    ) -> Array2<f32> {
         let labels: Vec<Label> = samples.iter().map(|&sample| labels[sample as usize]).collect();
         self.evaluation =
             std::mem::take(&mut self.evaluation).and(&Evaluation::from_answers(answers, &labels));
@@ -79,6 +79,7 @@ impl Results {
                 });
             }
         }
+        probabilities
     }
 
     pub(super) fn count(&mut self, label: Label, taken_for: Label) {

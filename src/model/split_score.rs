@@ -1,25 +1,25 @@
-//! A model's main score on two halves of the test samples: one to choose among models, and one to report.
+//! A model's score on two halves of the test samples: one to choose among models, and one to report.
 //!
 //! Rule: related samples are in one half. Scores are whole millionths, so that they compare exactly.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use ffp2p_proto::Hash;
-use ndarray::Axis;
 use serde::{Deserialize, Serialize};
 
-use super::{
-    MismatchError, Model,
-    labels::labels_in,
-    report::quality::{EpochScore, Quality},
-};
+use super::report::quality::{EpochScore, Quality};
 use crate::{
-    data::Data,
-    env::Env,
-    events::Event,
-    ff::{Metric, MetricValues, Workers},
+    data::{Data, Task, label::class_sizes},
+    events::{Event, RankMetric},
+    ff::{Metric, MetricValues, NumberScale},
     spec::Spec,
 };
+
+/// A class is rare if the largest has more than this many times its samples.
+const RARE: usize = 2;
+
+/// The sets of samples that are scored: the validation half, the test half, and the first without each of its parts.
+const SUBSETS: usize = 2 + VALIDATION_PARTS;
 
 /// The parts of each half. Leaving out one part at a time tells how much a score depends on its samples.
 pub(crate) const VALIDATION_PARTS: usize = 10;
@@ -87,8 +87,55 @@ impl TestParts {
         let parts = self.letters.bytes().take(count).map(validation_part).enumerate();
         parts.filter(|(_, part)| is_in(*part)).map(|(sample, _)| sample).collect()
     }
+
+    pub(super) fn subsets(&self, count: usize) -> [Vec<usize>; SUBSETS] {
+        std::array::from_fn(|subset| match subset {
+            0 => self.samples(count, |part| part.is_some()),
+            1 => self.samples(count, |part| part.is_none()),
+            _ => self.samples(count, |part| part.is_some_and(|it| it + 2 != subset)),
+        })
+    }
+
+    /// Whether each half has samples of two classes, without which there is no AUC.
+    fn mix_classes(&self, data: &Data) -> bool {
+        let labels = data.test_split().labels();
+        let [validation, test, ..] = self.subsets(labels.len());
+        [validation, test].iter().all(|half| half.iter().any(|at| labels[*at] != labels[half[0]]))
+    }
+
+    /// The metric that ranks runs on these data, unless the user names one.
+    ///
+    /// Accuracy hardly counts rare classes. If one class has most samples, many models answer nothing else, and only
+    /// their probabilities tell them apart.
+    pub(crate) fn usual_metric(&self, data: &Data) -> RankMetric {
+        if data.task() != Task::Classification {
+            return RankMetric::main_of(data.task());
+        }
+        let sizes = class_sizes(data.train_split().labels().iter().copied());
+        let largest = sizes.iter().copied().max().unwrap_or(0);
+        let others = sizes.iter().sum::<usize>() - largest;
+
+        if largest > RARE * others {
+            if self.mix_classes(data) { RankMetric::Auc } else { RankMetric::LogLoss }
+        } else if sizes.iter().any(|size| *size > 0 && largest > RARE * size) {
+            RankMetric::BalancedAccuracy
+        } else {
+            RankMetric::Accuracy
+        }
+    }
+
+    /// Refuses a metric that these data do not have. The error says what to change.
+    pub(crate) fn check_metric(&self, metric: RankMetric, data: &Data) -> Result<(), String> {
+        metric.check_for(data.task())?;
+        if metric == RankMetric::Auc && !self.mix_classes(data) {
+            let text = "--metric auc: half of the test samples are all of one class; raise --test-share, or choose log-loss";
+            return Err(text.to_owned());
+        }
+        Ok(())
+    }
 }
 
+/// A score in millionths of its metric's [unit](unit_of), so a higher one is always better.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SplitScore {
     pub(crate) validation: i64,
@@ -98,55 +145,42 @@ pub(crate) struct SplitScore {
 }
 
 impl SplitScore {
-    /// Scores a model on the test samples of its own data set.
-    pub(crate) fn of(
-        env: &Env,
-        model: &Model,
-        data: &Data,
+    /// `score` is the score of some of the first `count` samples.
+    pub(super) fn by(
         parts: &TestParts,
-        workers: &dyn Workers,
-    ) -> Result<Self, MismatchError> {
-        let target = model.spec.target();
-        if target.is_class() {
-            let labels = Vec::from_iter(labels_in(&model.spec, data)?.into_iter().map(Some));
-            let mistakes = model.results(env, data, &labels, workers, &mut |_, _| ())?.mistakes();
-            let wrong = BTreeSet::from_iter(mistakes.iter().map(|it| it.sample as usize));
-            return Ok(Self::by(parts, labels.len(), |samples| {
-                let right = samples.iter().filter(|sample| !wrong.contains(sample)).count();
-                Some(right as f64 / samples.len() as f64)
-            }));
-        }
-
-        let measured = model.measure(env, data, workers, &mut |_, _| ())?;
-        Ok(Self::by(parts, measured.values.nrows(), |samples| {
-            let outputs = measured.outputs.select(Axis(0), samples);
-            main_metric(
-                &target.metrics(&outputs, &measured.values.select(Axis(0), samples))?.metrics,
-            )
-        }))
+        count: usize,
+        score: impl Fn(&[usize]) -> Option<f64>,
+    ) -> Self {
+        Self::of_subsets(parts.subsets(count).map(|samples| score(&samples)))
     }
 
-    /// `score` is the main score of some of the first `count` samples.
-    fn by(parts: &TestParts, count: usize, score: impl Fn(&[usize]) -> Option<f64>) -> Self {
-        let of = |is_in: &dyn Fn(Option<usize>) -> bool| {
-            let samples = parts.samples(count, is_in);
-            if samples.is_empty() { 0 } else { score(&samples).map_or(0, millionths) }
-        };
+    /// A score that is undefined counts as 0.
+    pub(super) fn of_subsets(scores: [Option<f64>; SUBSETS]) -> Self {
+        let [validation, test, without_part @ ..] = scores.map(|it| it.map_or(0, millionths));
+        Self { validation, test, without_part }
+    }
+
+    /// The score of a run whose numbers have the scale `from`, in the unit of a run with the scale `to`.
+    pub(crate) fn rescaled(&self, metric: RankMetric, from: f64, to: f64) -> Self {
+        let factor = unit_of(metric, from) / unit_of(metric, to);
+        let convert = |value: i64| (value as f64 * factor).round() as i64;
         Self {
-            validation: of(&|part| part.is_some()),
-            test: of(&|part| part.is_none()),
-            without_part: std::array::from_fn(|out| of(&|part| part.is_some_and(|it| it != out))),
+            validation: convert(self.validation),
+            test: convert(self.test),
+            without_part: self.without_part.map(convert),
         }
     }
 }
 
-/// The name of the main score. A higher one is better.
-pub(crate) fn metric_of(spec: &Spec) -> &'static str {
-    match spec.target() {
-        target if target.is_class() => "accuracy",
-        target if target.as_number().is_some() => "r2",
-        _ => "micro_f1",
-    }
+/// The size of the numbers that a run predicts; 1 for other tasks.
+pub(crate) fn scale_of(spec: &Spec) -> f64 {
+    spec.target().as_number().map_or(1.0, NumberScale::unit)
+}
+
+/// What a score of 1 stands for. Errors are negative, and follow the scale of the numbers, so that millionths suit any.
+pub(crate) fn unit_of(metric: RankMetric, scale: f64) -> f64 {
+    let size = if matches!(metric, RankMetric::Mae | RankMetric::Rmse) { scale } else { 1.0 };
+    if metric.is_lower_better() { -size } else { size }
 }
 
 fn main_metric(metrics: &MetricValues) -> Option<f64> {

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     backbone::{PixelCause, pixel_causes},
-    data::{Column, Cues, Data, SampleKind, counted, kind_of, listed_names},
+    data::{Column, Cues, Data, Remark, SampleKind, SplitRecord, counted, kind_of, listed_names},
     env::Env,
     events::{EventSink, Note, NoteKind, Stage, Topic, notes::note},
     ff::{LabelEmbedding, Objective},
@@ -273,8 +273,33 @@ pub(crate) fn report_duration(env: &Env, sink: &mut dyn EventSink, run: &Run, th
     note(sink, message);
 }
 
+/// What a run's settings do that its user may not expect.
+pub(crate) fn setting_notes(spec: &Spec) -> Vec<Note> {
+    let warnings = [covered_columns(spec), idle_negatives(spec)].into_iter().flatten();
+    let warnings = warnings.map(|text| Note::about(Topic::Warning, text));
+    warnings.chain(sample_limit(spec).map(Note::new)).collect()
+}
+
+/// Says that the initial model may have learnt some of the test samples.
+pub(crate) fn possibly_seen(Run { spec, data, .. }: &Run) -> Option<Note> {
+    let may_be_seen = spec.split_record().is_some_and(SplitRecord::may_leak)
+        || data.remarks().contains(&Remark::PossiblySeen);
+    may_be_seen.then(|| Note::new(Remark::PossiblySeen.to_string()))
+}
+
+/// Warns that the run ends before its first adaptive negatives are due.
+fn idle_negatives(spec: &Spec) -> Option<String> {
+    let plan = spec.run_plan();
+    let lag = plan.feedback_lag().filter(|lag| plan.chapters() <= *lag)?;
+    Some(format!(
+        "adaptive negatives have no effect here, and the model is that of --negatives random: they lag by {}, and the run has only {}; raise --epochs, or lower --chapter-steps",
+        counted(lag as usize, "chapter"),
+        plan.chapters()
+    ))
+}
+
 /// Warns that the label takes the place of a table's first inputs. The corner of an image is blank, but those are not.
-pub(crate) fn covered_columns(spec: &Spec) -> Option<String> {
+fn covered_columns(spec: &Spec) -> Option<String> {
     if spec.network.label_embedding != LabelEmbedding::Overlay {
         return None;
     }
@@ -285,7 +310,7 @@ pub(crate) fn covered_columns(spec: &Spec) -> Option<String> {
 }
 
 /// Says that the run leaves training samples out.
-pub(crate) fn sample_limit(spec: &Spec) -> Option<String> {
+fn sample_limit(spec: &Spec) -> Option<String> {
     let samples = thousands(spec.named_settings().limit?.into());
     Some(format!("it trains on at most {samples} of the training samples (--limit)"))
 }
@@ -293,6 +318,17 @@ pub(crate) fn sample_limit(spec: &Spec) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn adaptive_negatives_that_come_too_late_are_a_warning() {
+        let data = Data::open("digits:200+10").unwrap();
+        let warns = |epochs| {
+            let settings = Spec::builder().layers([784, 8, 8, 8]).epochs(epochs);
+            let spec = settings.negatives(crate::ff::Negatives::Adaptive).build(&data).unwrap();
+            idle_negatives(&spec).is_some()
+        };
+        assert_eq!([3, 4].map(warns), [true, false]);
+    }
 
     #[test]
     fn the_machine_limit_names_a_flag_that_raises_it() {

@@ -87,12 +87,15 @@ await main(async () => {
   await says(page, 'phase', /Complete/, 'the sweep is complete');
   check((await ended)[0] === 0, 'its command has ended');
 
-  const onlooker = start('onlooker', 'compare --dashboard=127.0.0.1:0');
+  const onlooker = start('onlooker', 'compare --dashboard 127.0.0.1:0');
   await page.goto(await address(onlooker.stderr));
   await says(page, 'verdict', /The best is lr=0\.0\d+ seed=\d .* on 500 test samples/, 'a third machine shows the winner');
   check(await page.locator('#groups tbody tr').count() === 3 && await page.locator('#runs tbody tr').count() === 6, 'each group and each run has a row');
   await says(page, 'runs', /diverged at step/, 'a diverged run has its reason');
   await page.locator('#curves canvas').waitFor();
+  await says(page, 'curves', /lr=0\.01 seed=1[\d.]+ %/, 'the legend names each run, with its score');
+  await page.locator('#curves .u-over').hover({ position: { x: 1, y: 20 } });
+  await says(page, 'curves', /epoch1lr=/, 'and shows the epoch under the pointer');
   await page.keyboard.press('Tab');
   check(await page.locator(':focus table').count() === 1, 'the keyboard reaches the table');
 
@@ -101,6 +104,7 @@ await main(async () => {
     await accessible(page, scheme);
     await picture(page, join(pictures, `sweep-${scheme}.png`), size);
     check(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `the page is no wider than its window in ${scheme}`);
+    check(await page.locator('#runs').evaluate((table) => table.scrollWidth <= table.parentElement.clientWidth), 'and shows every column of the runs');
   }
   check(errors.length === 0, `no script fails${errors.map((error) => `, but: ${error}`).join('')}`);
   await lastStates(page.context());

@@ -29,6 +29,18 @@ fn stall(node: &Node) {
 }
 
 #[test]
+fn an_interrupted_sweep_keeps_the_run_in_training() {
+    let machines = Machines::on_this_host();
+    let mut first = Node::start(sweep(&machines, &["--alone", "--epochs=2000", "--vary=seed=1"]));
+    first.wait_for("some progress", |event| {
+        event["event"] == "job" && event["percent"].as_u64() > Some(0)
+    });
+    first.signal("-INT");
+    assert_eq!(first.child.wait().unwrap().code(), Some(130));
+    assert_eq!(named(&machines.local(0, &["runs", "--kept", "--json"]), "kept").len(), 1);
+}
+
+#[test]
 fn a_stall_ends_no_sweep_and_idles_no_helper() {
     let machines = Machines::on_this_host();
     let flags = ["--epochs=40", "--vary=seed=1..256", "--listen=127.0.0.1:0", "--node-name=first"];

@@ -133,7 +133,9 @@ fn a_longer_sweep_needs_the_secret_that_its_runs_had() {
 fn wrong_sweeps_are_refused_before_any_work() {
     let machines = Machines::on_this_host();
     for (words, why) in [
-        (&["--vary=batch-size=10,5000"][..], "with batch-size=5000: --batch-size 5000"),
+        (&["--vary=batch-size=10,0"][..], "with batch-size=0: --batch-size 0"),
+        (&["--vary=threshold=1,2", "--loss=symba"], "only --loss hinton has one"),
+        (&["--vary=seed=1,2", "--metric=r2"], "the task is classification; choose accuracy"),
         (&["--vary=seed=1..16", "--vary=shift=0..16"], "more than 256 runs"),
         (&["--vary=speed=1,2"], "no such setting"),
         (&["--vary=negatives=random,other"], "possible values"),
@@ -180,6 +182,56 @@ fn a_spec_file_varies_a_table_and_kept_runs_compare_in_the_same_way() {
         assert_eq!(kept[field], swept[field], "{field}");
     }
     assert_eq!(kept["runs"][0]["curve"], swept["runs"][0]["curve"]);
+}
+
+#[test]
+fn a_sweep_gives_the_warnings_of_each_run_and_ranks_rare_classes() {
+    let machines = Machines::on_this_host();
+    let table = machines.folder("files").join("fruit.csv");
+    let rows = (0..1600).map(|row| {
+        let (shelf, label) = if row % 20 == 0 { ("B", "rotten") } else { ("A", "sound") };
+        format!("{}.5,{}.5,{shelf},{label}\n", row * 37 % 101, row * 11 % 97)
+    });
+    std::fs::write(&table, format!("height,width,shelf,label\n{}", String::from_iter(rows)))
+        .unwrap();
+    let data = format!("--data={}", table.display());
+    let outcome = sweep(&machines, &[&data, "--epochs=4", "--vary=ignore=shelf;width"]);
+    let found = comparison(&outcome);
+    assert_eq!((&found["metric"], &found["best"]), (&"auc".into(), &found["runs"][1]["run"]));
+
+    let notes = Value::from(named(&outcome.out, "note")).to_string();
+    let later = said(machines.command(0, &["compare"])).out;
+    for text in [
+        "with ignore=width, as in the best run: `shelf`",
+        "with ignore=shelf: the model is no better than a constant answer",
+    ] {
+        assert!(notes.contains(text) && later.contains(text), "{text}: {notes}\n{later}");
+    }
+
+    let other = comparison(&said(machines.command(0, &["compare", "--json", "--metric=log_loss"])));
+    assert_eq!(other["runs"][0]["test"], found["runs"][0]["test_scores"]["log_loss"]);
+    assert!(other["groups"][0]["validation"].as_f64() < other["groups"][1]["validation"].as_f64());
+}
+
+#[test]
+fn several_sweeps_are_one_table_and_equal_models_are_named() {
+    let machines = Machines::on_this_host();
+    let run = |words: &[&str]| {
+        let small = ["--data=digits:400+200", "--layers=784,8,8,8", "--epochs=2"];
+        comparison(&sweep(&machines, &[&small, words].concat()))
+    };
+    let first = run(&["--name=usual", "--vary=negatives=random,adaptive"]);
+    assert_eq!(first["groups"][1]["same_model_as"], first["best"]);
+    assert!(first["runs"][1]["warnings"].to_string().contains("adaptive negatives have no effect"));
+    let second = run(&["--name=losses", "--vary=loss=hinton,symba", "--vary=threshold=1,2"]);
+    assert_eq!(second["runs"][2]["settings"], serde_json::json!({ "loss": "symba" }));
+
+    // The default run is in both.
+    let both = comparison(&said(machines.command(0, &["compare", "--json", "usual", "losses"])));
+    let runs = both["runs"].as_array().unwrap();
+    let losses = Vec::from_iter(runs.iter().map(|run| &run["settings"]["loss"]));
+    assert_eq!(losses, ["hinton", "hinton", "hinton", "symba"]);
+    assert_eq!(both["varied"], serde_json::json!(["loss", "negatives", "threshold"]));
 }
 
 #[test]

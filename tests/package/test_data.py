@@ -252,3 +252,15 @@ def test_a_sweep_returns_its_runs_and_keeps_the_best(houses):
     alone = ffp2p.Regressor(epochs=10, test_share=0.3, head_lr=0.003, seed=runs.seed[0]).fit(X, houses.price)
     assert alone.model_hash_ == model.model_hash_
     assert model.history_.r2.iloc[-1] == pytest.approx(alone.history_.r2.iloc[-1], abs=1e-6)
+
+
+def test_a_sweep_takes_a_metric_and_gives_the_warnings_of_later_runs():
+    X = pd.DataFrame(np.random.default_rng(1).random((300, 2)), columns=["height", "width"])
+    y = np.array(["fern", "moss", "reed"] * 100)
+    X["shelf"] = ["A", "B", "C"] * 100
+    model = ffp2p.Classifier(epochs=4)
+    with pytest.warns(UserWarning) as caught:
+        runs = model.sweep(X, y, metric="log_loss", ignore=["shelf", "width"], batch_size=[16, 999])
+    assert any("ignore=width" in str(warning.message) and "shelf" in str(warning.message) for warning in caught)
+    assert runs.metric[0] == "log_loss" and runs.validation.is_monotonic_increasing and "shelf" in runs.warnings[0][0]
+    assert runs.batch_size.min() == 16 and 200 < runs.batch_size.max() < len(X) and list(model.history_) == ["accuracy"]

@@ -24,8 +24,8 @@ use crate::{
         Event, Note, Topic, notes::note, report_parts::PlannedSettings, reports::Report,
         settings_in_words,
     },
-    job::{Job, Sweep, Venue, of_run},
-    node::{JoinError, Network, joining::network::Online},
+    job::{Job, Sweep, Venue, fit_grid},
+    node::{Network, joining::network::Online},
     system::private_seed,
     text::duration,
     train::{config::vary::read_sweep, prepare::dry_run::dry_run},
@@ -62,11 +62,12 @@ pub(super) fn run(mut args: SweepArgs) -> Result<(), CommandError> {
     } else {
         Some(check_nodes(&job, node, node.store.as_slice())?)
     };
-    let sweep = Sweep { job, axes };
+    let sweep = Sweep { job, axes, metric: args.metric };
     let jobs = sweep.jobs()?;
     NamedFiles::of_training(jobs.iter().map(|(job, _)| job), &node.spec, &node.output).check()?;
     let Some(signals) = signals else {
-        print_dry_run(check_runs(&sweep)?, node.output.json);
+        let (runs, notes) = check_runs(&sweep)?;
+        print_dry_run(runs, &notes, node.output.json);
         return Ok(());
     };
     // Other data need no features and no trials, so preparing their runs is the check.
@@ -87,7 +88,7 @@ pub(super) fn run(mut args: SweepArgs) -> Result<(), CommandError> {
     let network = room
         .as_ref()
         .map(|(network, protocol, online)| (network, protocol.clone(), online.handle()));
-    let venue = Venue { network, nice: node.nice };
+    let venue = Venue { network, nice: node.nice, stop_flag: &|| signals.flag() };
     let mut show = |comparison: &_| site.iter().for_each(|site| site.show_comparison(comparison));
     let ended = sweep.run(env, &venue, &mut *sink, &mut show);
     let ended = ended.map_err(|error| {
@@ -120,24 +121,32 @@ fn go_online(
     Ok((network, ffp2p_proto::Config { audit_seed: private_seed(), ..protocol }, online))
 }
 
-/// Takes each run through a dry run.
-fn check_runs(sweep: &Sweep) -> Result<Vec<PlannedSettings>, CommandError> {
+/// Takes each run through a dry run. Also returns notes on the combinations that had to change.
+fn check_runs(sweep: &Sweep) -> Result<(Vec<PlannedSettings>, Vec<String>), CommandError> {
     let env = Env::process().remembering_data();
-    let mut runs = Vec::new();
-    for (job, settings) in sweep.jobs()? {
+    let mut checked = Vec::new();
+    let notes = fit_grid(sweep.jobs()?, &mut |job, settings| {
         let config = job.config.clone().with_target_in_data()?;
-        let checked = dry_run(&env, config, None, &mut |_: &Event| ());
-        let (report, spec) = checked.map_err(|error| of_run(&settings, JoinError::from(error)))?;
+        let (report, spec) = dry_run(&env, config, None, &mut |_: &Event| ())?;
+        checked.push((job.clone(), settings.clone(), report, spec));
+        Ok(())
+    })?;
+
+    let mut runs = Vec::new();
+    for (job, settings, report, spec) in checked {
         spec.map_or(Ok(()), |spec| check_for_node(&job, &spec))?;
         if report.test == 0 {
             return Err(CommandError::Usage(crate::job::NO_TEST_SAMPLES.to_owned()));
         }
+        if let Some(metric) = sweep.metric {
+            metric.check_for(report.task).map_err(CommandError::Usage)?;
+        }
         runs.push(PlannedSettings { settings, seconds: report.seconds });
     }
-    Ok(runs)
+    Ok((runs, notes))
 }
 
-fn print_dry_run(runs: Vec<PlannedSettings>, json: bool) {
+fn print_dry_run(runs: Vec<PlannedSettings>, notes: &[String], json: bool) {
     let seconds: Option<f64> = runs.iter().map(|run| run.seconds).sum();
     if json {
         return line(&Report::SweepDryRun { runs, seconds }.to_json());
@@ -150,6 +159,9 @@ fn print_dry_run(runs: Vec<PlannedSettings>, json: bool) {
     for (at, PlannedSettings { settings, seconds }) in runs.iter().enumerate() {
         let text = format!("{}: {}", settings_in_words(settings), about(*seconds));
         field(if at == 0 { "runs" } else { "" }, WIDTH, &text);
+    }
+    for text in notes {
+        field("note", WIDTH, text);
     }
     field(
         "time",

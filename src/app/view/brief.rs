@@ -12,7 +12,7 @@ use super::{
     sentences::{sentence, trained},
 };
 use crate::{
-    events::{Event, Headline, Note, NoteKind, Stopped, Topic},
+    events::{Event, Headline, Stopped, Topic},
     model::{
         FileKind, quoted,
         report::quality::{EpochScore, Quality, percent},
@@ -43,20 +43,6 @@ pub(super) struct Brief {
     has_invited: bool,
     /// Whether a note has said why the run stops.
     has_explained_stop: bool,
-}
-
-/// What a terminal shows of a note. A note without headlines is shown whole, or not at all.
-pub(super) fn headlines(note: Note) -> Vec<Headline> {
-    let topic = match note.kind {
-        Some(NoteKind::Routine) => None,
-        Some(NoteKind::Progress) => Some(Topic::Task),
-        Some(NoteKind::IfPoor) => Some(Topic::IfPoor),
-        Some(NoteKind::Exposure) => Some(Topic::Sharing),
-        Some(NoteKind::Started | NoteKind::Status) | None => Some(Topic::Remark),
-    };
-    note.headlines.unwrap_or_else(|| {
-        Vec::from_iter(topic.map(|topic| Headline { topic, text: note.message }))
-    })
 }
 
 pub(crate) fn saved_lines(file: &str, kind: FileKind) -> Vec<StatusLine> {
@@ -217,9 +203,10 @@ impl Brief {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::events::{Note, NoteKind};
 
     fn lines_of(brief: &mut Brief, note: Note) -> Vec<StatusLine> {
-        headlines(note).into_iter().filter_map(|headline| brief.line_of(headline)).collect()
+        note.into_headlines().into_iter().filter_map(|headline| brief.line_of(headline)).collect()
     }
 
     fn lines_for(accuracy: f64) -> Vec<String> {

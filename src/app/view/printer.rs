@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 use super::{
     board::{Board, Compact},
-    brief::{Brief, headlines},
+    brief::Brief,
     layout::columns,
     output::{escaped, is_terminal, print},
     queue::{Item, Receiver},
@@ -189,7 +189,7 @@ impl Printer {
         let Some(brief) = &mut self.brief else {
             return self.apply(&Event::Note { message: note.message }, now);
         };
-        for headline in headlines(note) {
+        for headline in note.into_headlines() {
             self.compact.on_headline(&headline);
             self.pending.extend(brief.line_of(headline).map(|line| line.render(columns())));
         }

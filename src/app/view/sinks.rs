@@ -12,7 +12,6 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{
-    brief::headlines,
     errors::{are_messages_events, complain, remark},
     output::line,
     printer::{self, Style},
@@ -71,7 +70,7 @@ impl EventSink for JsonLines {
     fn take_note(&mut self, note: Note) {
         line(&note_as_json(&Note { headlines: None, ..note.clone() }));
         if are_messages_events() {
-            for Headline { topic, text } in headlines(note) {
+            for Headline { topic, text } in note.into_headlines() {
                 if topic == Topic::Warning {
                     complain(&text);
                 } else if topic == Topic::Remark {

@@ -3,6 +3,8 @@
 use crate::{
     data::listed_names,
     events::{Event, Note, Topic},
+    model::results::Results,
+    spec::Spec,
     text::{shown, thousands},
 };
 
@@ -68,6 +70,13 @@ impl ClassCounts {
         }
     }
 
+    pub(crate) fn of_results(results: &Results, classes: usize) -> Self {
+        Self {
+            tested: (0..classes).map(|class| results.tested(class)).collect(),
+            correct: (0..classes).map(|class| results.cell(class, class)).collect(),
+        }
+    }
+
     /// Whether enough samples show that the model tells the classes apart no better than a constant answer does.
     pub(crate) fn is_at_chance(&self) -> bool {
         let samples: f64 = self.tested.iter().copied().map(f64::from).sum();
@@ -93,12 +102,16 @@ impl ClassCounts {
     }
 }
 
+/// Sentences about the classes of a run.
+pub(crate) fn class_notes(spec: &Spec, counts: &ClassCounts) -> Vec<Note> {
+    let has_photos = spec.form.frame().is_some() && !spec.run_plan().is_private();
+    let remedy = if has_photos { "--adjust-logits" } else { "--balance" };
+    let names = spec.form.names(spec.network.classes);
+    class_report(&names, counts, (!spec.is_balanced()).then_some(remedy))
+}
+
 /// Sentences about the classes. `remedy` is the flag that would favour rare ones.
-pub(crate) fn class_report(
-    names: &[String],
-    counts: &ClassCounts,
-    remedy: Option<&str>,
-) -> Vec<Note> {
+fn class_report(names: &[String], counts: &ClassCounts, remedy: Option<&str>) -> Vec<Note> {
     let mut classes = Vec::new();
     let mut untested = Vec::new();
     for (name, (&found, &size)) in names.iter().zip(counts.correct.iter().zip(&counts.tested)) {

@@ -3,6 +3,7 @@
 pub(crate) mod classes;
 pub(crate) mod columns;
 pub(crate) mod confusion;
+pub(crate) mod diagnosis;
 pub(crate) mod mistakes;
 pub(crate) mod plot;
 pub(crate) mod quality;

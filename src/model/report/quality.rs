@@ -131,6 +131,13 @@ pub(crate) fn short_accuracy(share: f64, samples: u32) -> String {
     format!("{} right (likely {low:.1} to {high:.1})", percent(Some(share)))
 }
 
+/// How much of a score comes for free.
+pub(crate) fn baseline_in_words(Metrics { metrics, baseline, .. }: &Metrics) -> String {
+    let constant = format!("a constant answer has {}", metrics_in_words(baseline, 2));
+    let Some(share) = metrics.get(&Metric::Coverage) else { return constant };
+    format!("{constant}; the 90 % intervals cover {}", percent(Some(*share)))
+}
+
 /// Says if the 90 % intervals cover another share of the test samples, by more than chance explains.
 pub(crate) fn coverage_warning(Metrics { samples, metrics, .. }: &Metrics) -> Option<String> {
     const PROMISE: f64 = 0.9;

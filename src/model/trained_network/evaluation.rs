@@ -81,6 +81,19 @@ impl Model {
         workers: &dyn Workers,
         progress: &mut dyn FnMut(usize, usize),
     ) -> Result<Results, MismatchError> {
+        self.results_with_probabilities(env, data, labels, workers, progress, &mut |_, _| ())
+    }
+
+    /// As [`Model::results`]. `each_block` gets the numbers of some samples, and their probabilities.
+    pub(crate) fn results_with_probabilities(
+        &self,
+        env: &Env,
+        data: &Data,
+        labels: &[Option<Label>],
+        workers: &dyn Workers,
+        progress: &mut dyn FnMut(usize, usize),
+        each_block: &mut dyn FnMut(&[u32], &Array2<f32>),
+    ) -> Result<Results, MismatchError> {
         let mut found = Results::new(self.spec.network.classes);
         let all: Vec<u32> =
             (0..labels.len() as u32).filter(|at| labels[*at as usize].is_some()).collect();
@@ -89,7 +102,7 @@ impl Model {
             if let Some((of_quick, percent)) = quick {
                 mix_into(answers, &self.spec.network, &of_quick, percent);
             }
-            found.add(&self.spec, samples, &labels, answers);
+            each_block(samples, &found.add(&self.spec, samples, &labels, answers));
         })?;
         Ok(found)
     }

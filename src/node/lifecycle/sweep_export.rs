@@ -134,13 +134,13 @@ async fn fetch(
     if row.reason.is_some() {
         return Err(JoinError::Input(format!(
             "{}; it has no model",
-            row.in_words(&comparison.metric)
+            row.in_words(comparison.metric)
         )));
     }
     (query.check)(member.plan().spec(run))?;
     let model = member.fetch_model(run, query.which).await?;
     let text =
-        format!("{what} of sweep {}: {}", member.plan().name(), row.in_words(&comparison.metric));
+        format!("{what} of sweep {}: {}", member.plan().name(), row.in_words(comparison.metric));
     note(sink, Note::new(format!("exporting {text}")).headline(Topic::Exporting, text));
     Ok(model)
 }

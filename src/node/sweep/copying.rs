@@ -128,7 +128,7 @@ pub(super) fn accept(shared: &Shared, transfer: Transfer, fetched: Option<Set>) 
             let threads = if transfer.is_urgent { shared.options.threads } else { 1 };
             let pool = Pool::with(threads, shared.options.nice);
             let Ok(outcome) = shared.score(run, &set, &pool) else { return false };
-            shared.state().found_scores(run, held.digest, outcome.digest());
+            shared.state().found_scores(run, held.digest, outcome.digest(shared.plan.metric()));
         }
         is_local || shared.keep_copy(run, &set)
     });

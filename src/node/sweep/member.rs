@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     env::Env,
-    events::{Comparison, EventSink},
+    events::{Comparison, EventSink, RankMetric},
     model::{Model, Which},
     node::{
         JoinError, NodeError, OwnState, description::about_absent_data,
@@ -98,6 +98,12 @@ impl Member {
         self.shared.set_inputs(Some(inputs));
     }
 
+    /// Takes the warnings that each run's preparation has given.
+    pub(crate) fn set_warnings(&self, warnings: Vec<Vec<String>>) {
+        self.shared.state().warnings = warnings;
+        self.shared.save();
+    }
+
     /// Gets the inputs of all runs, unless they are here.
     pub(crate) async fn fetch_inputs(&self, sink: &mut dyn EventSink) -> Result<(), JoinError> {
         let Shared { env, plan, options, .. } = &*self.shared;
@@ -155,15 +161,19 @@ impl Member {
     }
 
     pub(crate) fn comparison(&self) -> Comparison {
+        self.comparison_by(self.plan().metric())
+    }
+
+    pub(crate) fn comparison_by(&self, metric: RankMetric) -> Comparison {
         let plan = self.plan();
         // Asked first, so that the rows are no older than this answer.
         let is_complete = self.is_complete();
-        let found = compare(self.rows(), plan.spec(0));
+        let found = compare(&self.rows(), metric);
         let (sweep, name) = (Some(plan.id().to_string()), Some(plan.name().to_owned()));
         Comparison { sweep, name, complete: is_complete && found.complete, ..found }
     }
 
-    pub(super) fn rows(&self) -> Vec<Row> {
+    pub(crate) fn rows(&self) -> Vec<Row> {
         self.shared.judged().rows(&self.shared.plan, &self.shared.options.name)
     }
 

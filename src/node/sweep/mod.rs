@@ -4,6 +4,7 @@
 //!
 //! Rule: a run of a sweep has the bytes that `train` gives, whoever has trained or resumed it.
 
+mod caveats;
 pub(crate) mod comparison;
 mod copying;
 mod exchange;

@@ -11,11 +11,14 @@ use ffp2p_proto::{
 use serde::{Deserialize, Serialize};
 
 use super::plan::Plan;
-use crate::model::SplitScore;
+use crate::{
+    events::RankMetric,
+    model::{Findings, Model, SplitScore},
+};
 
 const MAX_CURVE_POINTS: usize = 48;
 const MAX_REASON_BYTES: usize = 240;
-pub(super) const MAX_RECORD_BYTES: usize = 16 << 10;
+pub(super) const MAX_RECORD_BYTES: usize = 32 << 10;
 
 /// A run's main score by epoch, in millionths.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,7 +49,11 @@ pub(crate) enum Outcome {
     /// `model` is the hash that `train` prints.
     Done {
         model: String,
+        /// By the main metric of its task.
         score: SplitScore,
+        /// Records of version 0.8 have none.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        findings: Option<Findings>,
     },
     Diverged {
         reason: String,
@@ -54,12 +61,30 @@ pub(crate) enum Outcome {
 }
 
 impl Outcome {
-    /// The words of a reason do not count, because they depend on where the run was resumed.
-    pub(super) fn digest(&self) -> Hash {
-        match self {
-            Self::Done { .. } => Hash::of(serde_json::json!(self).to_string().as_bytes()),
-            Self::Diverged { .. } => DIVERGED,
-        }
+    pub(crate) fn done(model: &Model, findings: Findings) -> Self {
+        let score = findings.scores()[&RankMetric::main_of(model.spec.task())].clone();
+        Self::Done { model: model.hash().to_string(), score, findings: Some(findings) }
+    }
+
+    pub(super) fn findings(&self) -> Option<&Findings> {
+        let Self::Done { findings, .. } = self else { return None };
+        findings.as_ref()
+    }
+
+    /// Its score by a metric of its task.
+    pub(super) fn score(&self, metric: RankMetric) -> Option<&SplitScore> {
+        let Self::Done { score, findings, .. } = self else { return None };
+        if metric.is_main() { Some(score) } else { findings.as_ref()?.scores().get(&metric) }
+    }
+
+    /// What members must agree on: the model, and the score that ranks it. Words do not count, because those of a reason
+    /// depend on where the run was resumed.
+    pub(super) fn digest(&self, metric: RankMetric) -> Hash {
+        let (Self::Done { model, .. }, Some(score)) = (self, self.score(metric)) else {
+            return DIVERGED;
+        };
+        let essence = Self::Done { model: model.clone(), score: score.clone(), findings: None };
+        Hash::of(serde_json::json!(essence).to_string().as_bytes())
     }
 
     pub(super) fn diverged(reason: &str) -> Self {
@@ -114,8 +139,10 @@ impl Record {
         let run = plan.number_of(statement.run)?;
         let by: MachineId = self.by.parse().ok()?;
         let merit = match &statement.outcome {
-            Outcome::Done { model, score } => {
-                Hash::from_hex(model).map(|_| Some(score.validation))?
+            Outcome::Done { model, findings, .. } => {
+                let is_whole = findings.as_ref().map_or(!plan.has_findings(), Findings::is_bounded);
+                Hash::from_hex(model).filter(|_| is_whole)?;
+                Some(plan.merit(run, statement.outcome.score(plan.metric())?))
             }
             Outcome::Diverged { reason } => {
                 let is_plain = Outcome::diverged(reason) == statement.outcome;
@@ -132,7 +159,7 @@ impl Record {
             by: by.key(),
             first: statement.first,
             model: statement.checkpoints,
-            scores: statement.outcome.digest(),
+            scores: statement.outcome.digest(plan.metric()),
             merit,
             sources: statement.sources.clone(),
         };

@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     data::{Data, PRIVATE, counted},
-    model::{TestParts, metric_of},
+    events::RankMetric,
+    model::{SplitScore, TestParts, scale_of},
     spec::{Spec, checkpoint::checkpoints_len},
     store::kept::{
         catalogue::{Entry, Role, Scope},
@@ -121,6 +122,9 @@ struct File {
     runs: Vec<(String, Settings, Option<BlobRef>)>,
     sets: BTreeMap<String, SetFacts>,
     kept_models: usize,
+    /// Plans of version 0.8 have none.
+    #[serde(default)]
+    metric: Option<RankMetric>,
 }
 
 #[derive(Debug)]
@@ -132,6 +136,7 @@ pub(crate) struct Plan {
     run_plans: Vec<RunPlan>,
     sets: BTreeMap<String, SetFacts>,
     kept_models: usize,
+    metric: Option<RankMetric>,
     file: Bytes,
     blob: BlobRef,
     header: Bytes,
@@ -143,13 +148,14 @@ impl Plan {
         name: String,
         runs: &[PlannedRun],
         sets: BTreeMap<String, SetFacts>,
+        metric: RankMetric,
         model_space: u64,
     ) -> Result<Self, String> {
         let fitting = usize::try_from(model_space / largest_set(runs)).unwrap_or(usize::MAX);
         let kept_models = fitting.min(runs.len()).max(1);
         let text = |spec: &Spec| String::from_utf8_lossy_owned(spec.canonical());
         let runs = runs.iter().map(|run| (text(&run.spec), run.settings.clone(), run.quick));
-        let file = File { name, runs: runs.collect(), sets, kept_models };
+        let file = File { name, runs: runs.collect(), sets, kept_models, metric: Some(metric) };
         Self::read(serde_json::to_vec(&file).map_err(|error| error.to_string())?.into())
     }
 
@@ -158,7 +164,7 @@ impl Plan {
         if file.len() as u64 > MAX_PLAN_BYTES {
             return Err("the settings of these runs are too long; vary fewer values".to_owned());
         }
-        let File { name, runs: listed, sets, kept_models } =
+        let File { name, runs: listed, sets, kept_models, metric } =
             serde_json::from_slice(&file).map_err(|error| error.to_string())?;
         if !(1..=MAX_RUNS).contains(&listed.len()) || !is_node_name(&name) || kept_models == 0 {
             return Err(NO_PLAN.to_owned());
@@ -170,6 +176,7 @@ impl Plan {
             runs.push(PlannedRun { spec, settings, quick });
         }
         check_runs(&runs)?;
+        metric.map_or(Ok(()), |metric| metric.check_for(runs[0].spec.task()))?;
         let run_ids = Vec::from_iter(runs.iter().map(|run| run.spec.run_id()));
         let is_broken = |run: &PlannedRun| {
             !sets.contains_key(&run.spec.data)
@@ -188,6 +195,7 @@ impl Plan {
             run_ids,
             run_plans: runs.iter().map(|run| run.spec.run_plan()).collect(),
             kept_models: kept_models.min(runs.len()),
+            metric,
             runs,
             sets,
             file,
@@ -234,6 +242,21 @@ impl Plan {
 
     pub(super) fn set(&self, run: u16) -> &SetFacts {
         &self.sets[&self.spec(run).data]
+    }
+
+    /// The metric that ranks its runs.
+    pub(crate) fn metric(&self) -> RankMetric {
+        self.metric.unwrap_or_else(|| RankMetric::main_of(self.spec(0).task()))
+    }
+
+    /// Whether its results must have findings. A run whose earlier result lacks them is scored again.
+    pub(super) fn has_findings(&self) -> bool {
+        self.metric.is_some()
+    }
+
+    /// The number that ranks a run with this score.
+    pub(super) fn merit(&self, run: u16, score: &SplitScore) -> i64 {
+        score.rescaled(self.metric(), scale_of(self.spec(run)), scale_of(self.spec(0))).validation
     }
 
     pub(crate) fn kept_models(&self) -> usize {
@@ -284,6 +307,9 @@ impl Plan {
     pub(crate) fn in_words(&self) -> String {
         let label = run_label(Some(&self.name), self.id);
         let mut text = format!("sweep {label} has {}", counted(self.runs.len(), "run"));
+        if !self.metric().is_main() {
+            text += &format!(", ranked by {} (--metric)", self.metric().title());
+        }
         if self.kept_models < self.runs.len() {
             text += &format!(
                 ", and keeps its best {} (--copy-space)",
@@ -323,7 +349,7 @@ pub(crate) fn check_runs(runs: &[PlannedRun]) -> Result<(), String> {
         "a value of --vary is too long, or has a control character; change it"
     } else if runs.iter().any(|run| run.spec.data.starts_with(PRIVATE)) {
         "--placement federated: each machine has other data, so a sweep cannot share out its runs; leave it out"
-    } else if runs.iter().any(|run| metric_of(&run.spec) != metric_of(&runs[0].spec)) {
+    } else if runs.iter().any(|run| run.spec.task() != runs[0].spec.task()) {
         "these runs have different tasks, so their scores cannot be compared; name one --task"
     } else {
         return Ok(());
@@ -361,7 +387,8 @@ pub(super) mod tests {
             quick: None,
         });
         let parts = [(data.id().to_owned(), SetFacts::of(&data))].into();
-        Plan::new("digits".to_owned(), &Vec::from_iter(runs), parts, model_space).unwrap()
+        let runs = Vec::from_iter(runs);
+        Plan::new("digits".to_owned(), &runs, parts, RankMetric::Accuracy, model_space).unwrap()
     }
 
     #[test]

@@ -51,6 +51,9 @@ pub(super) struct Results {
     /// The runs whose stores this sweep has made, and so may delete.
     pub(super) made: BTreeSet<u16>,
     pub(super) provenance: Vec<Provenance>,
+    /// For each run, the warnings of its preparation. They may name files and cells, so they stay on this machine.
+    #[serde(default)]
+    pub(super) warnings: Vec<Vec<String>>,
 }
 
 /// The folder of one sweep.

@@ -34,7 +34,7 @@ use super::{
 };
 use crate::{
     env::Env,
-    model::{Model, ModelError, SplitScore, Which},
+    model::{Findings, Model, ModelError, Which},
     node::JoinError,
     spec::Run,
     system::{pool::Pool, private_seed},
@@ -132,6 +132,7 @@ impl Shared {
             provenance.extend(results.provenance);
             if is_own {
                 made = results.made;
+                self.state().warnings = results.warnings;
             }
         }
         if *purpose == Purpose::Look {
@@ -194,6 +195,7 @@ impl Shared {
         let mut last = self.saved.lock();
         let state = self.state();
         let (records, banned) = (state.records(), state.sweep.claims().banned().clone());
+        let warnings = state.warnings.clone();
         *last = (Instant::now(), state.revision());
         drop(state);
 
@@ -203,6 +205,7 @@ impl Shared {
             banned,
             made: self.shelf.made(),
             provenance: self.shelf.provenance(),
+            warnings,
         };
         saved.write_results(&results)
     }
@@ -372,11 +375,11 @@ impl Shared {
     pub(super) fn score(&self, run: u16, set: &Set, pool: &Pool) -> Result<Outcome, JoinError> {
         let Run { data, .. } = self.run(run)?;
         let model = self.assemble(run, set, Which::Best)?;
-        let score =
-            pool.inside(|| SplitScore::of(&self.env, &model, &data, self.plan.parts(run), pool));
-        let score = score.map_err(|error| JoinError::Input(error.to_string()))?;
+        let findings =
+            pool.inside(|| Findings::of(&self.env, &model, &data, self.plan.parts(run), pool));
+        let findings = findings.map_err(|error| JoinError::Input(error.to_string()))?;
         data.check().map_err(|error| JoinError::Input(error.to_string()))?;
-        Ok(Outcome::Done { model: model.hash().to_string(), score })
+        Ok(Outcome::done(&model, findings))
     }
 
     /// Whether these checkpoints are of a run whose model has arrived meanwhile.
@@ -424,7 +427,7 @@ impl Shared {
     pub(super) fn publish(&self, run: u16, statement: Statement) {
         let mut state = self.state();
         state.sweep.advance(DONE, self.now());
-        let scores = statement.outcome.digest();
+        let scores = statement.outcome.digest(self.plan.metric());
         state.found_scores(run, statement.checkpoints, scores);
         let is_known = state.sweep.claims().result(run).is_some_and(|it| it.scores == scores);
         drop(state);

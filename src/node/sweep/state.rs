@@ -30,6 +30,8 @@ pub(super) struct State {
     pub(super) sweep: Sweep,
     /// The curve of the run that is trained here.
     pub(super) curve: Curve,
+    /// For each run, the warnings of its preparation; empty if another machine has prepared the sweep.
+    pub(super) warnings: Vec<Vec<String>>,
     /// The records of the claims that stand.
     records: BTreeMap<u64, (u16, Record, Statement)>,
     seen: BTreeSet<u64>,
@@ -49,6 +51,7 @@ impl State {
         Self {
             sweep,
             curve: Curve::default(),
+            warnings: Vec::new(),
             records: BTreeMap::new(),
             seen: BTreeSet::new(),
             peers: BTreeMap::new(),
@@ -213,7 +216,9 @@ impl State {
         let members = Vec::from_iter(peers.chain([(own_name, &own, &self.curve)]));
 
         let rows = plan.numbers().zip(plan.runs()).map(|(run, planned)| {
-            let mut row = Row::new(plan.run_id(run), planned.settings.clone(), plan.set(run));
+            let mut row = Row::new(plan.run_id(run), &planned.spec, plan.set(run), plan.metric());
+            row.settings.clone_from(&planned.settings);
+            row.warnings = self.warnings.get(usize::from(run)).cloned().unwrap_or_default();
             let claims = self.sweep.claims();
             if let Some((_, _, statement)) =
                 claims.result(run).and_then(|it| self.records.get(&it.id))

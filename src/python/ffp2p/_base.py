@@ -110,10 +110,11 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         self._train(X, y, None)
         return self
 
-    def sweep(self, X: Any, y: Any = None, **vary: Any) -> pd.DataFrame:
+    def sweep(self, X: Any, y: Any = None, *, metric: str | None = None, **vary: Any) -> pd.DataFrame:
         """Trains each combination, as in `lr=[0.001, 0.003], seed=range(3)`, and keeps the best model and its settings.
 
         Returns a row for each run, the best first. `validation` has chosen the winner, so only `test` is its fair score.
+        Both are scores by `metric`, which the column of that name tells.
         """
         vary = {_keyword(name): values for name, values in vary.items()}
         _refuse_secret(vary)
@@ -122,7 +123,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         if varies_state:
             vary["seed"] = vary.pop("random_state")
         vary = {name: list(values) if pd.api.types.is_list_like(values) else [values] for name, values in vary.items()}
-        watcher, samples = self._train(X, y, vary)
+        watcher, samples = self._train(X, y, vary, metric)
         comparison = watcher.latest["comparison"]
 
         runs = {own["run"]: own for own in comparison["runs"]}
@@ -137,8 +138,9 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         for rank, group in enumerate(comparison["groups"]):
             for own in (runs[run_id] for run_id in group["runs"]):
                 settings = _varied(own, vary, samples)
-                results = {name: own[name] for name in ("validation", "test", "state", "reason", "run", "model")}
-                rows.append({**settings, "within_noise": rank == 0 or group["within_noise"], **results})
+                results = {name: own[name] for name in ("validation", "test", "state", "reason", "run", "model", "warnings")}
+                of_group = {"within_noise": rank == 0 or group["within_noise"], "same_model_as": group["same_model_as"]}
+                rows.append({**settings, **of_group, "metric": comparison["metric"], **results})
         return pd.DataFrame(rows)
 
     def embed(self, X: Any, layer: int | None = None, **options: Any) -> NDArray[np.float32]:
@@ -212,7 +214,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         source = {"data": f"csv:{path}"} if samples.photos is None else {"data": f"folder:{path}", "labels": "list"}
         return samples, target, settings | source
 
-    def _train(self, X: Any, y: Any, vary: Mapping[str, list[Any]] | None) -> tuple[Watcher, Samples | None]:
+    def _train(self, X: Any, y: Any, vary: Mapping[str, list[Any]] | None, metric: str | None = None) -> tuple[Watcher, Samples | None]:
         settings = self._given()
         secret = self._secret() if self.share else None
         samples = target = None
@@ -235,7 +237,7 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
             if vary is None:
                 command = ["join", "--exit-when-done"] if self.share else ["train"]
             else:
-                command = ["sweep", *([] if self.share else ["--alone"]), *_vary_flags(vary, samples)]
+                command = ["sweep", *([] if self.share else ["--alone"]), *flags({"metric": metric}), *_vary_flags(vary, samples)]
                 settings = {name: value for name, value in settings.items() if name not in vary}
             if self.share:
                 watcher.tell(f"{_admitted(secret)} can join this run, and they get its data")
@@ -431,7 +433,9 @@ def _varied(own: Event, vary: Mapping[str, list[Any]], samples: Samples | None) 
 
 
 def _typed(name: str, text: str | None, values: list[Any], samples: Samples | None) -> Any:
-    """The user's value for which the program has printed this text."""
+    """The user's value for which the program has printed this text; None if the setting does not apply to the run."""
+    if text is None:
+        return None
     for value in values:
         if _spelt(name, value, samples) == text:
             return value
@@ -439,9 +443,12 @@ def _typed(name: str, text: str | None, values: list[Any], samples: Samples | No
         with suppress(TypeError, ValueError):
             if np.float32(value) == np.float32(text):
                 return value
+    if name == "batch_size":
+        # The program has capped it at the training set.
+        return int(text)
     return values[0] if len(values) == 1 else text
 
 
 def _curve(comparison: Event) -> pd.DataFrame:
     [best] = [own for own in comparison["runs"] if own["run"] == comparison["best"]]
-    return pd.DataFrame(best["curve"], columns=["epoch", comparison["metric"]]).set_index("epoch")
+    return pd.DataFrame(best["curve"], columns=["epoch", comparison["curve_metric"]]).set_index("epoch")

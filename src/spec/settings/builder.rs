@@ -101,6 +101,14 @@ macro_rules! builder {
                 Self { $($($name: if other.$name.is_none() { self.$name } else { None },)*)* ..self }
             }
 
+            /// Leaves out the setting of this name. Returns whether it was given.
+            pub(crate) fn remove(&mut self, name: &str) -> bool {
+                $($(if name == stringify!($name) {
+                    return self.$name.take().is_some();
+                })*)*
+                false
+            }
+
             /// For each setting, the value that `fill` gives it when it alone is left out.
             pub(super) fn each_left_out(&self, fill: impl Fn(Self) -> Self) -> Self {
                 Self { $($($name: fill(Self { $name: None, ..self.clone() }).$name,)*)* ..self.clone() }

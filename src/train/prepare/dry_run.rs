@@ -20,7 +20,7 @@ use crate::{
     },
     spec::{Features, Run, Spec, name_of},
     train::{
-        advice::{covered_columns, pixel_note, sample_limit},
+        advice::{pixel_note, setting_notes},
         config::{RunConfig, SpecArgsError},
         sim::QuickModel,
     },
@@ -196,8 +196,7 @@ fn report(
         notes: recorder
             .notes
             .into_iter()
-            .chain(run.and_then(|run| covered_columns(&run.spec)))
-            .chain(run.and_then(|run| sample_limit(&run.spec)))
+            .chain(run.iter().flat_map(|run| setting_notes(&run.spec)).map(|note| note.message))
             .collect(),
     }
 }

@@ -4,7 +4,6 @@ pub(crate) mod access;
 pub(super) mod backbone;
 pub(super) mod best_model;
 pub(super) mod checks;
-mod diagnosis;
 pub(crate) mod dry_run;
 pub(crate) mod error;
 pub(crate) mod event_sinks;

@@ -4,22 +4,21 @@
 
 use std::thread::{self, JoinHandle};
 
-use super::diagnosis::ChanceWatch;
 use crate::{
     app::{cli::OutputArgs, view},
     cache::Cache,
-    data::{Remark, SplitRecord},
+    data::Remark,
     env::Env,
     events::{Event, EventSink, Note, NoteKind, Topic, notes::warnings, progress::Gauge},
-    ff::{Metric, Metrics},
     model::report::{
-        classes::{ClassCounts, class_report},
-        quality::{coverage_warning, metrics_in_words, percent},
+        classes::{ClassCounts, class_notes},
+        diagnosis::ChanceWatch,
+        quality::{baseline_in_words, coverage_warning},
     },
     spec::{Run, Spec},
     text::{megabytes, shown_path},
     train::{
-        advice::{covered_columns, machine_limit, sample_limit},
+        advice::{machine_limit, possibly_seen, setting_notes},
         config::RunConfig,
         prepare::fine_tuning::advice::{Verdict, baseline_note, baseline_score},
     },
@@ -58,13 +57,6 @@ pub(crate) struct RunNotes {
 
 fn routine(message: String) -> Note {
     Note::new(message).with_kind(NoteKind::Routine)
-}
-
-/// How much of a score comes for free.
-fn baseline_in_words(Metrics { metrics, baseline, .. }: &Metrics) -> Note {
-    let constant = format!("a constant answer has {}", metrics_in_words(baseline, 2));
-    let Some(share) = metrics.get(&Metric::Coverage) else { return Note::new(constant) };
-    Note::new(format!("{constant}; the 90 % intervals cover {}", percent(Some(*share))))
 }
 
 /// A verdict that waits for the end of the run.
@@ -134,15 +126,12 @@ impl RunNotes {
     pub(crate) fn explain_score(&mut self, run: &Run) {
         self.unexplained = (!run.data.is_drawn()).then(|| run.spec.clone());
         self.remarks = run.data.remarks().to_vec();
-        self.first.extend(covered_columns(&run.spec).map(|text| Note::about(Topic::Warning, text)));
-        self.first.extend(sample_limit(&run.spec).map(Note::new));
+        self.first.extend(setting_notes(&run.spec));
         self.chance = Some(ChanceWatch::new(&run.spec));
         if run.data.shape().test == 0 {
             self.last.push(Note::new(NO_SCORE));
-        } else if run.spec.split_record().is_some_and(SplitRecord::may_leak)
-            || self.remarks.contains(&Remark::PossiblySeen)
-        {
-            self.last.push(Note::new(Remark::PossiblySeen.to_string()));
+        } else {
+            self.last.extend(possibly_seen(run));
         }
     }
 
@@ -247,17 +236,7 @@ impl EventSink for RunNotes {
         if let Some((epoch, counts)) = ClassCounts::of_event(event)
             && let Some(spec) = self.unexplained.take_if(|spec| spec.epochs == epoch)
         {
-            let remedy = if spec.form.frame().is_some() && !spec.run_plan().is_private() {
-                "--adjust-logits"
-            } else {
-                "--balance"
-            };
-            let report = class_report(
-                &spec.form.names(spec.network.classes),
-                &counts,
-                (!spec.is_balanced()).then_some(remedy),
-            );
-            self.last.splice(..0, report);
+            self.last.splice(..0, class_notes(&spec, &counts));
         }
         if let Event::FinalMetrics { test, .. } = event
             && self.unexplained.take().is_some()
@@ -267,7 +246,7 @@ impl EventSink for RunNotes {
                 self.remarks.push(Remark::Doubt(warning));
                 self.sink.on_event(&warnings(&self.remarks));
             }
-            self.last.insert(0, baseline_in_words(test));
+            self.last.insert(0, Note::new(baseline_in_words(test)));
         }
 
         // A node that stays computes the matrix after it is done.

@@ -195,6 +195,8 @@ impl EventMerger {
                 self.rescued = Some(file.clone());
                 Some(event.to_json())
             }
+            // Once the model is complete, every node ends. That is no departure.
+            Event::Peer { state, .. } if state == "left" && !self.models.is_empty() => return,
             // The name is not known yet; another node will report it.
             Event::Peer { peer, name, .. } if name == peer => return,
             Event::Peer { peer, state, .. } => {

@@ -9,15 +9,27 @@ import { stayPresent } from './presence.js';
  * @typedef {{ run: string, settings: Settings, state: string, percent: number, machines: string[],
  *   validation: number | null, test: number | null, reason: string | null, curve: [number, number][] }} Run
  * @typedef {{ settings: Settings, runs: string[], scored: number, validation: number | null, spread: number | null,
- *   test: number | null, within_noise: boolean }} Group
- * @typedef {{ name: string | null, complete: boolean, metric: string, varied: string[], validation_samples: number,
- *   test_samples: number, same_samples: boolean, best: string | null, groups: Group[], runs: Run[] }} Comparison
+ *   test: number | null, within_noise: boolean, same_model_as: string | null }} Group
+ * @typedef {{ name: string | null, complete: boolean, metric: string, curve_metric: string | null, varied: string[],
+ *   validation_samples: number, test_samples: number, best: string | null, groups: Group[], runs: Run[],
+ *   warnings: string[], notes: string[] }} Comparison
  */
 
 const INTERVAL = 1000; // milliseconds
 
 /** @type {Record<string, string>} */
-const METRICS = { accuracy: 'accuracy', r2: 'R²', micro_f1: 'micro-F1' };
+const METRICS = {
+  accuracy: 'accuracy',
+  balanced_accuracy: 'balanced accuracy',
+  auc: 'AUC',
+  log_loss: 'log loss',
+  r2: 'R²',
+  mae: 'MAE',
+  rmse: 'RMSE',
+  micro_f1: 'micro-F1',
+  macro_f1: 'macro-F1',
+  map: 'mAP',
+};
 
 /** @param {string} id */
 const element = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
@@ -31,7 +43,10 @@ const inWords = (settings) => Object.entries(settings).map(([flag, value]) => `$
  */
 const scoreOf = (metric) => (value) => {
   if (value === null) return '–';
-  return metric === 'r2' ? value.toFixed(3) : `${(100 * value).toFixed(2)} %`;
+  if (metric === 'r2') return value.toFixed(3);
+  if (metric === 'auc' || metric === 'log_loss') return value.toFixed(4);
+  if (metric === 'mae' || metric === 'rmse') return value.toLocaleString('en', { maximumSignificantDigits: 4 });
+  return `${(100 * value).toFixed(2)} %`;
 };
 
 /**
@@ -60,7 +75,10 @@ function fill(id, header, rows) {
   for (const { colour, cells } of rows) {
     const row = body.insertRow();
     row.style.setProperty('--own', colour ?? 'transparent');
-    row.append(...cells.map((text, at) => cell(at === 0 ? 'th' : 'td', text)));
+    for (const [at, text] of cells.entries()) {
+      // On a phone, each cell shows the name of its column.
+      row.appendChild(cell(at === 0 ? 'th' : 'td', text)).dataset.label = header[at];
+    }
   }
 }
 
@@ -73,25 +91,44 @@ function verdict({ runs, groups, best, metric, complete, ...samples }) {
     `The best${complete ? '' : ' so far'} is ${inWords(winner.settings)} (${winner.run.slice(0, 8)}):`,
     `${METRICS[metric]} ${scoreOf(metric)(winner.test)} on ${samples.test_samples} test samples; ${samples.validation_samples} others chose it.`,
     level ? `Its lead over ${level} ${level === 1 ? 'row' : 'rows'} is less than the noise of samples and seeds.` : '',
-    samples.same_samples ? '' : 'These runs have different test samples, so their scores compare only roughly.',
   ].join(' ');
+}
+
+/** @param {Comparison} comparison */
+function drawCaveats({ warnings, notes }) {
+  const item = (/** @type {string} */ className, /** @type {string} */ textContent) =>
+    Object.assign(document.createElement('li'), { className, textContent });
+  element('caveats').replaceChildren(
+    ...warnings.map((text) => item('caveat', `Warning: ${text}`)),
+    ...notes.map((text) => item('hint', `Note: ${text}`)),
+  );
+}
+
+/**
+ * @param {Group} group
+ * @param {number} rank
+ */
+function standing({ scored, within_noise: isLevel, same_model_as: original }, rank) {
+  if (rank === 0 || !scored) return '';
+  return `${isLevel ? 'within the noise' : 'behind'}${original ? `, same model as ${original.slice(0, 8)}` : ''}`;
 }
 
 /**
  * @param {Comparison} comparison
  * @param {Map<string, string>} colour
  */
-function drawCurves({ runs, best, metric }, colour) {
+function drawCurves({ runs, best, ...metrics }, colour) {
+  const metric = metrics.curve_metric ?? metrics.metric;
   const drawn = runs.filter(({ curve }) => curve.length);
   element('curves-hint').textContent = drawn.length
-    ? `The ${METRICS[metric]} by epoch, in the colours of the tables. The best run is the thick line.`
+    ? `The ${METRICS[metric]} by epoch. The best run is the thick line. Point at an epoch to see its values.`
     : 'No run has ended an epoch yet.';
   if (!drawn.length) return;
 
   const epochs = [...new Set(drawn.flatMap(({ curve }) => curve.map(([epoch]) => epoch)))].sort((one, other) => one - other);
   const lines = drawn.map(({ curve }) => new Map(curve)).map((points) => epochs.map((epoch) => points.get(epoch) ?? null));
   plot('curves', {
-    names: drawn.map(({ run }) => run),
+    names: drawn.map(({ run, settings }) => inWords(settings) || run.slice(0, 8)),
     theme: [darkness.matches, best, element('curves').clientWidth, epochs.length < 3],
     data: [epochs, ...lines],
     x: 'epoch',
@@ -118,6 +155,7 @@ function draw(comparison) {
   if (complete) setPhase('done', 'Complete');
   else if (!hasEnded) setPhase('training', 'Under way');
   element('verdict').textContent = verdict(comparison);
+  drawCaveats(comparison);
 
   fill('groups', ['settings', 'runs', 'validation', 'spread', 'test', 'against the best'], groups.map((group, rank) => ({
     colour: colour.get(group.runs[0]),
@@ -125,7 +163,7 @@ function draw(comparison) {
       inWords(group.settings) || 'all seeds',
       `${group.scored} of ${group.runs.length}`,
       ...[group.validation, group.spread, group.test].map(score),
-      rank === 0 || !group.scored ? '' : ['behind', 'within the noise'][Number(group.within_noise)],
+      standing(group, rank),
     ],
   })));
   fill('runs', ['settings', 'run', 'state', 'machines', 'validation', 'test'], runs.map((run) => ({

@@ -57,8 +57,8 @@ export function plot(id, { names, theme, data, x, log, show, range = shares, sty
     points: { show: data[0].length < 3 },
     spanGaps: true,
     // Without a cursor, the latest.
-    value: (chart, value) => {
-      const known = value ?? chart.data[at + 1].findLast((one) => one !== null);
+    value: (chart, value, _, cursor) => {
+      const known = value ?? chart.data[at + 1].findLast((one, point) => one !== null && point <= (cursor ?? Infinity));
       return known === undefined ? '' : show(known);
     },
   }));

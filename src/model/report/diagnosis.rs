@@ -1,8 +1,8 @@
 //! The warning that says why a run has learnt nothing.
 
+use super::{classes::ClassCounts, quality::percent};
 use crate::{
     events::{Event, LayerGoodness, Note, Topic},
-    model::report::{classes::ClassCounts, quality::percent},
     spec::{Classifier, Spec},
 };
 
@@ -10,7 +10,7 @@ use crate::{
 const MOSTLY_DEAD: f64 = 0.5;
 
 /// Follows a run's events, to explain a last score that is no better than chance.
-pub(super) struct ChanceWatch {
+pub(crate) struct ChanceWatch {
     last_epoch: u64,
     lr: f32,
     classifier: Classifier,
@@ -20,7 +20,7 @@ pub(super) struct ChanceWatch {
 }
 
 impl ChanceWatch {
-    pub(super) fn new(spec: &Spec) -> Self {
+    pub(crate) fn new(spec: &Spec) -> Self {
         Self {
             last_epoch: spec.epochs,
             lr: spec.network.lr,
@@ -31,7 +31,7 @@ impl ChanceWatch {
     }
 
     /// The warning, if `event` shows that one is due.
-    pub(super) fn warning(&mut self, event: &Event) -> Option<Note> {
+    pub(crate) fn warning(&mut self, event: &Event) -> Option<Note> {
         if let Event::Goodness(summary) = event
             && summary.epoch == self.last_epoch
         {
