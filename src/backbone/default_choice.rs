@@ -1,6 +1,6 @@
 //! When images get features without `--features`, and which.
 //!
-//! Small sets of photos need features, while drawings do better on pixels. With `--layers 512,256`, features reach 67.3
+//! Small sets of photos need features, while drawings do better on pixels. With the last stage of a ResNet-18, features reach 67.3
 //! % on 100 CIFAR-10 images per class, and pixels 61.2. On 300 MNIST digits, features reach 89.8 and pixels 94.7.
 //! Today's default networks were not part of this comparison.
 //!
@@ -18,7 +18,7 @@ use crate::{
     cache::files::read_at_most,
     data::{BackboneId, Data, Frame, Outlook, PHOTO_SIDE, Reading, Remark, Source},
     env::Env,
-    ff::{Map, Pretrained},
+    ff::Map,
     spec::{
         Features, Preset, SpecBuilder, default_feature_count, native_side, nearest_side,
         pretrained_of, resolution_of, second_side, siglip,
@@ -64,9 +64,7 @@ pub(crate) fn causes_in_settings(settings: &SpecBuilder, reading: &Reading) -> V
         reading.image_size.map(|side| format!("--image-size {side}")),
     ];
     let dense = settings.layers.as_ref().filter(|layers| !layers.is_convolutional());
-    let pretrained = settings.pretrained();
-    let feature_counts =
-        [pretrained.last_stage_features(), pretrained.features(), default_feature_count()];
+    let feature_counts = [settings.pretrained().features(), default_feature_count()];
     let names_pixels =
         dense.is_some_and(|layers| !feature_counts.contains(&layers.map(0).values()));
     (asking.into_iter().flatten().chain(needing).map(PixelCause::Setting))
@@ -217,16 +215,7 @@ pub(crate) fn backbone_for(
     settings: &SpecBuilder,
     images: &Data,
 ) -> Result<Option<BackboneId>, FeaturesError> {
-    // Layers that read the features of an earlier version mean those, and by default its weights.
-    let inputs = settings.layers.as_ref().map(|layers| layers.map(0).values());
-    if inputs == Some(Pretrained::DEFAULT.last_stage_features()) {
-        return match asked.filter(|asked| **asked != Features::Resnet18) {
-            Some(asked) => resolve(env, asked),
-            None => Ok(Some(BackboneId::resnet18())),
-        };
-    }
-    let implied = (inputs == Some(Pretrained::DEFAULT.features())).then_some(&Features::Resnet18);
-    let weights = match asked.or(implied) {
+    let weights = match asked {
         Some(asked) => resolve(env, asked)?,
         None => Some(default_weights()),
     };
@@ -250,13 +239,6 @@ pub(crate) fn likely_frames(
     settings: &SpecBuilder,
     photos: &Outlook,
 ) -> Vec<Frame> {
-    if settings
-        .layers
-        .as_ref()
-        .is_some_and(|layers| layers.map(0).values() == Pretrained::DEFAULT.last_stage_features())
-    {
-        return vec![Frame::TIMM];
-    }
     let of_files = if settings.is_federated() { PHOTO_SIDE } else { photos.usual_side };
     let stronger = (allows_siglip(settings) && of_files >= MIN_SIGLIP_SIDE).then(siglip);
     [weights]

@@ -108,7 +108,7 @@ fn verify_makes_both_members_and_their_weights_again() {
         if is_late {
             write_late_fit_photos(folder, "pets", 32);
         }
-        let trained = run(folder, "first", &format!("train {TUNE} --epochs=3  --out=both"));
+        let trained = run(folder, "first", &format!("train {TUNE} --epochs=3 --out=both"));
         assert_eq!(last(&verify(), "done")["model"], last(&trained, "done")["model"]);
     }
     change_weight(&folder.join("both"));
@@ -217,7 +217,7 @@ fn four_nodes_with_a_kill_give_the_ensemble_of_one() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     write_late_fit_photos(folder, "pets", 32);
-    let flags = format!("{TUNE} --epochs=26  --store=none");
+    let flags = format!("{TUNE} --epochs=26 --store=none");
     let alone = last(&run(folder, "alone", &format!("train {flags} --out=model")), "done");
     let model = last(&run(folder, "alone", "inspect --json model"), "inspect");
     assert!(model["quick_percent"].is_number() && model["settings"]["branches"] == "8", "{model}");

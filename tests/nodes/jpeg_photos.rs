@@ -94,7 +94,7 @@ fn features_come_from_jpeg_files_alone_as_with_a_helper() {
     let flags = flags.map(|(flag, value)| format!(" --{flag}={}", value.as_str().unwrap()));
     let typed =
         format!("train --json --data=folder:pets --features=tiny{}", String::from_iter(flags));
-    let other = run(folder, "alone", &format!("{typed}  --out=typed"));
+    let other = run(folder, "alone", &format!("{typed} --out=typed"));
     assert_eq!(last(&other, "done")["model"], model, "its settings spell it out");
 
     let mut helper = join(folder, "helper", "--json --wait");

@@ -11,7 +11,7 @@ use crate::{
 };
 
 fn flags() -> String {
-    format!("{SMALL}  --epochs=1 --branches=2")
+    format!("{SMALL} --epochs=1 --branches=2")
 }
 
 /// The quick and the tuned model in a store, as files.
