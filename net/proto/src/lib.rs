@@ -7,7 +7,6 @@
 //! The package has no sockets, clocks, threads, entropy, files or floats, and knows nothing of training.
 
 mod audit;
-mod compat;
 mod config;
 mod event;
 #[cfg(any(test, fuzzing, feature = "sim"))]
@@ -34,10 +33,8 @@ mod timers;
 #[doc(hidden)]
 pub mod transfer;
 mod turn;
+mod uniform_plan;
 
-pub use compat::Plan;
-#[expect(deprecated, reason = "the old name stays public")]
-pub use compat::TRAINING_PARTS;
 pub use config::{
     AUDIT_ALL, Config, MAX_BATCHES_PER_MESSAGE, MAX_CHECKPOINTS_PER_SHARD, MAX_FETCH_BYTES,
     MAX_FETCHES, MAX_MEMBERS, MAX_TRAIN_IN_FLIGHT,
@@ -65,3 +62,4 @@ pub use replication::speed_tests::speed_test_len;
 pub use side_work::quick_fit::{FitCommand, FitNews};
 pub use snapshot::{PeerView, ShardView, Snapshot};
 pub use state::State;
+pub use uniform_plan::Plan;

@@ -7,9 +7,7 @@ use crate::limits::MAX_PIXELS;
 /// The dimensions and sizes of a data set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shape {
-    /// [`Shape::values`], which is not the width of an image.
-    #[deprecated(note = "use `values`, or `Shape::new`")]
-    pub width: usize,
+    values: usize,
     /// Rows of an image.
     pub height: usize,
     /// Planes of an image: 1 for grey, 3 for colour.
@@ -24,16 +22,14 @@ pub struct Shape {
 
 impl Shape {
     /// A set with these numbers of classes and of samples, each of `[channels, height, columns]`.
-    #[expect(deprecated, reason = "the field keeps its released name")]
     pub fn new(sample: [usize; 3], classes: usize, train: u32, test: u32) -> Self {
         let [channels, height, columns] = sample;
-        Self { width: channels * height * columns, height, channels, classes, train, test }
+        Self { values: channels * height * columns, height, channels, classes, train, test }
     }
 
     /// Values per sample: channels x height x columns.
-    #[expect(deprecated, reason = "the field keeps its released name")]
     pub fn values(&self) -> usize {
-        self.width
+        self.values
     }
 
     /// Pixels of a row of an image.

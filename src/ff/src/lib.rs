@@ -16,7 +16,7 @@
 //! - `change` merges the branches of a chapter.
 //! - `encoding` converts activations to bytes and back.
 //! - `numerics` has sums, memory and threads; `machine` measures a processor.
-//! - `compat` has what only programs for earlier versions use.
+//! - `byte_labels` has the training steps for labels of one byte.
 //!
 //! A network that learns to tell two kinds of images apart:
 //!
@@ -49,8 +49,8 @@
 //! ```
 
 mod backbone;
+mod byte_labels;
 mod change;
-mod compat;
 mod encoding;
 mod layer;
 mod limits;
@@ -77,10 +77,8 @@ pub use backbone::{
     TextDescription, TextFamily, TextNetwork, Tuning,
 };
 pub use backbone::{FoldedConvolution, ResNet, ResidualBlock};
+pub use byte_labels::{Below, FirstInput};
 pub use change::{Change, Mean, RowFormat, RowKind};
-pub use compat::{Below, FirstInput};
-#[expect(deprecated, reason = "the old names stay public")]
-pub use compat::{Frame, Products};
 pub use encoding::{DecodeError, decode, decode_all, encode, encoded_len, round};
 pub use ffp2p_kernels::Kernel;
 pub use layer::Layer;

@@ -31,8 +31,6 @@ mod stage;
 mod trace;
 mod world;
 
-#[expect(deprecated, reason = "the old name stays public")]
-pub use crate::compat::idle_heartbeat_bytes;
 pub use faults::{Fault, When};
 pub use forecast::Costs;
 pub use forecast::{Forecast, Part};

@@ -243,13 +243,6 @@ impl NetworkSpec {
         self.wiring(shard).parameters.len() - OF_HEAD
     }
 
-    /// The five parameters that every layer has.
-    pub(crate) fn common_parameters(&self, shard: Shard) -> [ParameterSpec; 5] {
-        let all = self.wiring(shard).parameters;
-        let head = all.len() - OF_HEAD;
-        [0, 1, head, head + 1, head + 2].map(|at| all[at])
-    }
-
     /// The number of a shard's weights, without biases and the head's output, which are small.
     #[must_use]
     pub fn weight_count(&self, shard: Shard) -> usize {

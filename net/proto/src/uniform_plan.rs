@@ -1,23 +1,10 @@
-//! What exists only for programs that were written for earlier versions. The decisions use none of it.
+//! [`Plan`], the plan of a run whose chapters are all alike. The decisions use only [`RunPlan`].
 
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-#[cfg(feature = "sim")]
-use crate::sim::forecast::{GOSSIP, HEARTBEAT, LEASE};
 use crate::{Config, Hash, LayerPlan, NodeId, Placement, Role, RunPlan, ShardId, State, Time};
-
-/// A ratio of training time to the time for scores and audits.
-#[deprecated(note = "side work gets idle time, and a peer steps aside for a long piece")]
-pub const TRAINING_PARTS: u64 = 8;
-
-/// Bytes of an idle node's heartbeat with this many leases, per receiver.
-#[cfg(feature = "sim")]
-#[deprecated(note = "a forecast counts the bytes of each message")]
-pub fn idle_heartbeat_bytes(leases: usize) -> u64 {
-    GOSSIP + (HEARTBEAT + leases * LEASE) as u64
-}
 
 impl State {
     /// A peer that has just started, at `now`. [`State::with_plan`] takes any run.
@@ -26,7 +13,7 @@ impl State {
     }
 }
 
-/// A run without short chapters and without extra lag. Its successor [`RunPlan`] describes any run.
+/// A run without short chapters and without extra lag. [`RunPlan`] describes any run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
     /// The run id.
@@ -167,12 +154,6 @@ impl Plan {
         score_part(epoch: u64) -> Option<u64>;
     }
 
-    /// The earlier name of [`Plan::can_refresh`].
-    #[deprecated(note = "use `can_refresh`")]
-    pub fn can_hand_on(&self, shard: ShardId, done: u64, step: u64) -> bool {
-        self.can_refresh(shard, done, step)
-    }
-
     /// See [`RunPlan::tables_from`].
     pub fn tables_from(&self, step: u64) -> impl Iterator<Item = u64> + '_ {
         let plan = RunPlan::from(self.clone());
@@ -182,17 +163,5 @@ impl Plan {
     /// See [`RunPlan::epochs_ending`].
     pub fn epochs_ending(&self, step: u64) -> impl Iterator<Item = u64> + '_ {
         Vec::from_iter(RunPlan::from(self.clone()).epochs_ending(step)).into_iter()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    #[expect(deprecated, reason = "it must keep its results")]
-    fn a_lease_more_makes_a_heartbeat_longer_by_a_lease() {
-        let sizes: Vec<u64> = [0, 1, 10].map(idle_heartbeat_bytes).to_vec();
-        assert_eq!(sizes, [279, 317, 659]);
     }
 }
