@@ -20,6 +20,7 @@ mod commands {
     mod equal_runs;
     pub(crate) mod features;
     mod growing_data;
+    mod guesses;
     mod kernels;
     mod machine;
     mod models;

@@ -35,6 +35,9 @@ pub(crate) struct ColumnImportance {
     pub(crate) column: String,
     /// The accuracy, `r2` or `micro_f1` that is lost when it is shuffled among the first 1,000 test rows.
     pub(crate) lost: f64,
+    /// For a number: by how much `mae` then grows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) added_error: Option<f64>,
 }
 
 #[derive(Debug, Serialize)]

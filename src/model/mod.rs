@@ -31,7 +31,9 @@ pub(crate) use initial_weights::{begin_like, begin_with, renew_start};
 pub use labels::MismatchError;
 pub(crate) use labels::{known_labels_in, unknown_labels};
 pub(crate) use measured::Measured;
-pub(crate) use prediction::{AnswerForm, OodDetector, RowAnswers, UNLIKE, bulk, outputs_in_words};
+pub(crate) use prediction::{
+    AnswerForm, OodDetector, Outputs, RowAnswers, UNLIKE, bulk, outputs_in_words,
+};
 pub use prediction::{Explanation, PredictError, PredictedLabel, Prediction, Predictor, Sorter};
 pub(crate) use provenance::{Trainers, trained_by, trainers};
 pub(crate) use results::MAX_MISTAKES;

@@ -290,7 +290,8 @@ impl Project {
         }
         self.before_change();
         let target = self.free_path(&found, &to)?;
-        let act = Act::MovedPhoto { photo: found.name, from: found.class, to };
+        let guest = self.contributor_name(&found.name);
+        let act = Act::MovedPhoto { photo: found.name, from: found.class, to, guest };
         record(Env::process(), self.path(), &act, |_| atomic_file::rename(found.file, target))
     }
 
@@ -311,10 +312,16 @@ impl Project {
         let Location { class, split, name, file } = self.locate(photo, within)?;
         self.before_change();
         self.remove_thumbnail(photo);
-        record(Env::process(), self.path(), &Act::RemovedPhoto { photo: name, class }, |step| {
-            fs::create_dir(step.join(split))?;
-            atomic_file::rename(file, step.join(split).join(photo))
-        })
+        let guest = self.contributor_name(&name);
+        record(
+            Env::process(),
+            self.path(),
+            &Act::RemovedPhoto { photo: name, class, guest },
+            |step| {
+                fs::create_dir(step.join(split))?;
+                atomic_file::rename(file, step.join(split).join(photo))
+            },
+        )
     }
 
     pub(super) fn remove_thumbnail(&self, photo: &str) {
@@ -486,9 +493,12 @@ impl Project {
     }
 
     /// The columns that are left out, as `--ignore` takes them. A comma would split a name there, and a leading dash would
-    /// begin a flag; a column is also found without its punctuation.
+    /// begin a flag, so both are escaped.
     pub(super) fn ignored_for_flag(&self) -> Vec<String> {
-        self.ignored().iter().map(|name| name.trim_start_matches('-').replace(',', " ")).collect()
+        let escaped = self.ignored().into_iter().map(|name| name.replace(',', "%2C"));
+        escaped
+            .map(|name| if name.starts_with('-') { name.replacen('-', "%2D", 1) } else { name })
+            .collect()
     }
 
     /// Leaves a column out of the training, or takes it in again.

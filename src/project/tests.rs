@@ -168,10 +168,12 @@ fn a_chosen_task_reaches_training_and_ends_with_its_column() {
 fn columns_that_are_left_out_reach_training_until_they_are_learnt() {
     let (folder, _, project) = empty();
     assert!(project.set_ignored("size", true).is_err());
-    let row = |index: usize| format!("{},{},{},{}\n", index % 7, index % 3, index % 5, index % 2);
+    let row = |index: usize| {
+        [7, 3, 5, 2, 11, 13].map(|count| (index % count).to_string()).join(",") + "\n"
+    };
     let rows: String = (0..200).map(row).collect();
     let file = folder.path().join("rows.csv");
-    fs::write(&file, format!("size,\"tip, net\",-age,label\n{rows}")).unwrap();
+    fs::write(&file, format!("size,\"tip, net\",-age,label,tip net,age\n{rows}")).unwrap();
     project.add(&[file], None).unwrap();
     assert!(project.set_ignored("colour", true).is_err());
     assert!(project.set_ignored("label", true).is_err());
@@ -180,8 +182,12 @@ fn columns_that_are_left_out_reach_training_until_they_are_learnt() {
     project.set_ignored("tip, net", true).unwrap();
     assert_eq!(project.table().unwrap().ignored, ["tip, net", "-age"]);
     let given = project.given(false);
-    assert!(given.to_flags().ends_with(&["--ignore".to_owned(), "tip  net,age".to_owned()]));
-    assert!(given.check().unwrap().data.table().iter().all(|input| input.name == "size"));
+    assert!(given.to_flags().ends_with(&["--ignore".to_owned(), "tip%2C net,%2Dage".to_owned()]));
+    let run = given.check().unwrap();
+    let inputs = Vec::from_iter(
+        crate::data::Column::by_source(run.data.table()).map(crate::data::Column::source),
+    );
+    assert_eq!(inputs, ["size", "tip net", "age"]);
 
     project.set_ignored("tip, net", false).unwrap();
     project.set_label("-age").unwrap();

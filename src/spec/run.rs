@@ -50,7 +50,9 @@ impl SpecBuilder {
         let settings = self.clone().or(self.chosen(data));
         let mut spec = settings.build_without_recipe(data)?.with_conventions(data);
         let chapter_steps = spec.chapter_steps;
+        let is_pretrained = spec.form.frame().is_some() || spec.form.has_texts();
         spec.edit(|extensions| {
+            extensions.answers_as_scored = is_pretrained;
             extensions.balanced = self.balance == Some(true);
             extensions.squeezed =
                 self.crop == Some(false) && data.sample_kind() == SampleKind::Photos;

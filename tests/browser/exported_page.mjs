@@ -105,7 +105,7 @@ async function answer(page, ask) {
   return { status: await page.locator('#status').innerText(), shares: new Map(bars) };
 }
 
-const predicted = (model, ...inputs) => ffp2p('predict', `${model}.safetensors`, ...inputs, '--json', '--top=3').stdout.trim().split('\n').map((it) => JSON.parse(it));
+const predicted = (model, ...inputs) => ffp2p('predict', `${model}.safetensors`, ...inputs, '--json', '--precise', '--top=3').stdout.trim().split('\n').map((it) => JSON.parse(it));
 
 /** `expected` is a tolerance, or the words of a refusal. */
 function compare(what, { status, shares }, { top, error }, expected) {
@@ -222,7 +222,7 @@ async function table(browser) {
   const cities = ['New  York', 'New York', 'Los\tAngeles', '<i>', ''];
   const row = (at) => [(at * 37) % 11, 1000 + ((at * 211) % 1900), `"${cities[at % 5]}"`, 'abc'[(at + (at % 7) + (at % 5) * 2) % 3]].join(',');
   write('rows.csv', ['hidden,price,lastElementChild,label', ...range(200).map(row)].join('\n'));
-  const model = train('table', 'csv:rows.csv', '--epochs=5');
+  const model = train('table', 'csv:rows.csv', '--epochs=5', '--missing=price=-999', '--missing=ask');
   for (const [stem, title] of [['<i>Städte &amp; co', '<i>Städte &amp; co'], ['model', 'a, b or c?']]) {
     ffp2p('export', `${model}.safetensors`, `--out=${stem}.html`);
     const named = await opened(browser, stem);
@@ -233,6 +233,7 @@ async function table(browser) {
   for (const [small, price, city, expected = EXACT] of [
     ...cities.map((city) => ['3', '1500', city]),
     ['1,5', '1,234', 'Paris'], ['1,234', '1.234', '<i>'], ['-.5e1', '', '<i>'], [' +7. ', 'N/A', '<i>'],
+    ['3', '-999', '<i>'], ['ask', '1500', '<i>'], ['3', '90000', '<i>'],
     ['(3)', '1500', '<i>', 'is not a plain number'], ['3', '2k', '<i>', 'is not a plain number'],
   ]) {
     const found = await answer(page, async () => {
@@ -243,7 +244,9 @@ async function table(browser) {
       await page.getByRole('button', { name: 'Ask' }).click();
     });
     const cells = [small, price, city].map((it) => `"${it}"`).join(',');
-    compare(cells, found, predicted(model, write('row.csv', `hidden,price,lastElementChild\n${cells}\n`))[0], expected);
+    const [said] = predicted(model, write('row.csv', `hidden,price,lastElementChild\n${cells}\n`));
+    compare(cells, found, said, expected);
+    if (expected === EXACT) check(found.status.includes('a guess') === Boolean(said.guess), `${cells} is ${said.guess ? 'a' : 'no'} guess`);
   }
   await accessible(page, 'light');
 }

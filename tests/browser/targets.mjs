@@ -63,10 +63,17 @@ async function number(page, folder, out) {
   await page.reload();
   await page.locator('#metrics circle').first().waitFor();
   check(await page.locator('#confusion').isHidden(), 'a reloaded page has the plot, and no confusion matrix');
-  await matches(page, 'importance-bars', /^area[\d.]+town[\d.]+$/, 'the area matters most, and the model has not seen the other column');
+  await matches(page, 'importance-bars', /^area[\d,]+town[\d,]+$/, 'the area matters most, and the model has not seen the other column');
   await matches(page, 'ignored-words', /: paid$/, 'that is still left out');
   await ask(page, '80', 'Elm');
   await matches(page, 'answer', /^1[789]\d,\d{3} 90 % interval: [\d,]+ to [\d,]+$/, 'a typed row gets its price and an interval');
+  await page.locator('#try-row').getByLabel('area').fill('8');
+  check(await page.locator('#answer').textContent() === '', 'an edit takes the answer away');
+  await ask(page, '', 'Elm');
+  await matches(page, 'answer', /^1[5-8]\d,\d{3} [^%]*area.* is missing, so the answer is a guess/, 'a blank gets a typical price, as a guess');
+  await ask(page, '80', '(unknown)');
+  await matches(page, 'answer', /town.* is missing/, 'a category can be unknown');
+  await matches(page, 'importance-words', /off by so much more on average/, 'the importance is in the unit of the price');
   check(await page.locator('#downloads a').allTextContents().then(String) === 'ONNX,Safetensors,Zip', 'only formats that fit are offered');
   await accessible(page, 'light');
   await picture(page, join(out, 'home-number.png'), DESKTOP);
@@ -94,8 +101,33 @@ async function labels(page, folder, out) {
   await dashboard(page, /test micro-F1/, '#metrics th:text("quiet")', join(out, 'dashboard-labels.png'));
 }
 
+/** Its columns are called 1, 2 and 3, which a first line of CSV would pass off as a row. */
+async function withoutHeader(page, folder) {
+  const rows = Array.from({ length: ROWS }, (_, at) => [flat(at).area, at % 3, flat(at).price].join(','));
+  writeFileSync(join(folder, 'bare.csv'), rows.join('\n'));
+  await drop(page, '#title', [join(folder, 'bare.csv')]);
+  await matches(page, 'label', /^123$/, 'a table without a header takes its place');
+  await page.locator('#label').selectOption('3');
+  await matches(page, 'found', /the number .3./, 'its last column is chosen');
+  await page.locator('#train').click();
+  await matches(page, 'phase', /^Trained: off by/, 'its last column is learned');
+  for (const [area, price] of [['40', /^(9\d|1[01]\d),\d{3} 90/], ['110', /^2[345]\d,\d{3} 90/]]) {
+    await page.locator('#try-row').getByLabel('2').fill('1');
+    await page.locator('#try-row').getByLabel('1').fill(area);
+    await page.keyboard.press('Enter');
+    await matches(page, 'answer', price, `an area of ${area} gets its own price`);
+  }
+  if (await page.locator('#ignored').isHidden()) await page.locator('#ignoring summary').click();
+  await page.locator('#ignored').getByRole('checkbox', { name: '2' }).click();
+  await matches(page, 'ignored-words', /: 2$/, 'another column is left out');
+  await page.reload();
+  await matches(page, 'importance-words', /^Changed since training/, 'the importance outlasts that and a reload');
+  check(await page.locator('#importance-bars li').count() === 2, 'it has both columns');
+}
+
 /** Makes one project, from the list of projects. */
 export async function numberAndLabels(page, folder, out) {
   await number(page, folder, out);
   await labels(page, folder, out);
+  await withoutHeader(page, folder);
 }

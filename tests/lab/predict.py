@@ -6,7 +6,7 @@
     predict.py PROGRAM labels [--counts 10000,100000]
 
 room   From Enter to the CSV, with warm helpers, on the machines of stopwatch.py.
-rival  `--fast` against `transformers`, in alternating runs, for a model on SigLIP. Its imports are not timed.
+rival  `predict` against `transformers`, in alternating runs, for a model on SigLIP. Its imports are not timed.
 scale  Time and memory for 20,000 and 200,000 generated photos, with a small model of pixels.
 labels Memory for small pictures and a model of 1,000 labels: with `--out`, again from the journal, and with `--json`.
        Only a model of classes can `--sort`, so one of 1,000 classes does that. It fails beyond 500 MB.
@@ -100,7 +100,7 @@ def by_transformers(options, out: Path) -> float:
 def rival(options, folder: Path) -> None:
     ratios = []
     for _ in range(TURNS):
-        own = run(options, "predict", options.model, options.photos, "--fast", f"--threads={options.threads}",
+        own = run(options, "predict", options.model, options.photos, f"--threads={options.threads}",
                   "--out", folder / "fast.csv").seconds
         other = by_transformers(options, folder / "rival.csv")
         print(f"{own:.1f} s against {other:.1f}", flush=True)

@@ -2,6 +2,8 @@
 
 use std::{fs, path::Path, process::Command, thread};
 
+use serde_json::Value;
+
 use super::{
     adapters::{join, run},
     ensemble::write_hard_photos,
@@ -10,7 +12,7 @@ use super::{
 };
 use crate::{
     commands::features::{backbone_and_photos, on, write_many_photos},
-    support::{Node, Outcome, said, says},
+    support::{Node, Outcome, events, said, says},
 };
 
 /// The machine with the samples. Its pause leaves helpers time to load the model.
@@ -121,7 +123,7 @@ fn a_shared_job_on_texts_is_shown_stopped_and_resumed() {
 /// Each member of the ensemble gets a JPEG file of its own.
 #[test]
 #[ignore = "long: run by .ci/run"]
-fn fast_answers_from_jpeg_files_are_those_of_one_machine() {
+fn answers_from_jpeg_files_are_those_of_one_machine() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     write_photos(folder, 96);
@@ -129,7 +131,7 @@ fn fast_answers_from_jpeg_files_are_those_of_one_machine() {
     let mut helpers = [helper(folder, "helper")];
     for flags in ["", " --tune --image-size=112"] {
         succeed(folder, &format!("{train}{flags}"));
-        let predict = "predict model pets --json --fast --threads=1";
+        let predict = "predict model pets --json --threads=1";
         let expected = alone(folder, predict);
         let shared = format!("{predict} --share-photos --no-mdns --audit=all");
         let Outcome { out, err, .. } = with_helpers(folder, &shared, &mut helpers);
@@ -149,13 +151,42 @@ fn a_tuned_models_answer_does_not_depend_on_its_batch() {
         folder,
         "train --data=pets --features=tiny --tune --image-size=32 --epochs=1 --out=model",
     );
-    let [precise, fast] = ["--json", "--json --fast"].map(|flags| {
+    for flags in ["--json", "--json --precise"] {
         let all = alone(folder, &format!("predict model pets/test {flags} --threads=1"));
         assert_eq!(all, alone(folder, &format!("predict model pets/test {flags} --threads=3")));
         assert!(all.contains(
             &succeed(folder, &format!("predict model pets/test/cat/162.png {flags}")).out
         ));
-        all
-    });
-    assert_ne!(precise, fast);
+    }
+}
+
+#[test]
+fn predict_gives_the_answers_that_were_scored() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    write_photos(folder, 96);
+    let train = "train --data=pets --features=tiny --resolution=96 --epochs=1 --out=model";
+    for flags in ["", " --tune --image-size=112"] {
+        succeed(folder, &format!("{train}{flags}"));
+        // With the classes swapped, right answers are listed as mistakes, with their probabilities.
+        let mut scored = 0;
+        for _ in 0..2 {
+            succeed(folder, "eval model --data=pets --worst=worst.json");
+            let worst = fs::read(folder.join("worst.json")).unwrap();
+            let worst: Vec<Value> = serde_json::from_slice(&worst).unwrap();
+            for mistake in worst.iter().filter(|mistake| mistake["split"] == "test") {
+                let line = format!("predict model {} --json", mistake["path"].as_str().unwrap());
+                let answer = &events(&succeed(folder, &line).out)[0];
+                let gap = answer["probability"].as_f64().unwrap()
+                    - mistake["confidence"].as_f64().unwrap();
+                assert!(gap.abs() < 1e-4, "{answer} {mistake}");
+                scored += 1;
+            }
+            for (from, to) in [("cat", "other"), ("dog", "cat"), ("other", "dog")] {
+                fs::rename(folder.join("pets/test").join(from), folder.join("pets/test").join(to))
+                    .unwrap();
+            }
+        }
+        assert!(scored > 0);
+    }
 }

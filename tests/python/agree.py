@@ -80,7 +80,7 @@ def check_photos(ffp2p, folder, images, crop):
         Image.fromarray(planes).resize(sizes[number // 2 % 4]).save(path)
     paths = sorted((folder / "coloured").glob("*/*"))[::3]
     for words in (["train", "--store=none", "--epochs=10", f"--crop={crop}", f"--data=folder:{folder / 'coloured'}", "--out", model],
-                  ["export", model, "--out", model.with_suffix(".onnx")], ["predict", model, *paths, "--json"]):
+                  ["export", model, "--out", model.with_suffix(".onnx")], ["predict", model, *paths, "--json", "--precise"]):
         said = subprocess.run([ffp2p, *words], check=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True).stdout
     photos = [np.ascontiguousarray(np.asarray(Image.open(path)).transpose(2, 0, 1)) for path in paths]
     session = onnxruntime.InferenceSession(model.with_suffix(".onnx"))

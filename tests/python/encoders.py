@@ -100,7 +100,7 @@ def check_features(name, paths, native_side):
 
 def confidences(model, paths):
     """Those of `predict`, which the ONNX export must share."""
-    run("predict", model, "photos", "--out=answers.csv")
+    run("predict", model, "photos", "--out=answers.csv", "--precise")
     with open("answers.csv", encoding="utf-8-sig") as answers:
         own = [float(row["confidence"]) for row in csv.DictReader(answers)]
     run("export", model, "--out=model.onnx")

@@ -32,7 +32,7 @@ def compare(program):
     session = onnxruntime.InferenceSession("m.onnx")
     assert "ffp2p.quick.spec" in session.get_modelmeta().custom_metadata_map
     labels, found = session.run(None, {"image": np.stack(list(photos.values())).transpose(0, 3, 1, 2).copy()})
-    answers = map(json.loads, run(program, "predict", "m", "--json", *photos).splitlines())
+    answers = map(json.loads, run(program, "predict", "m", "--json", "--precise", *photos).splitlines())
     of_cat = [answer["probability"] if answer["label"] == "cat" else 1 - answer["probability"] for answer in answers]
     np.testing.assert_allclose(found[:, 0], of_cat, atol=0.02)
     np.testing.assert_array_equal(labels, found.argmax(1))

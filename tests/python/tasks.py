@@ -33,7 +33,7 @@ def predict(program, *asked):
     """The answers, as arrays that are named as the outputs of an export."""
     answers = [json.loads(line) for line in run(program, "predict", "m", "--json", *asked).splitlines()]
     if "value" in answers[0]:
-        return {name: np.array([answer[name] for answer in answers]) for name in ("value", "low", "high")}
+        return {name: np.array([answer[name] for answer in answers], float) for name in ("value", "low", "high")}
     return {
         "probabilities": np.array([[answer["probabilities"][name] for name in LABELS] for answer in answers]),
         "labels": np.array([np.isin(LABELS, [own["label"] for own in answer["labels"]]) for answer in answers]),
@@ -59,7 +59,7 @@ def check(program, folder, flags, asked, inputs, truth, tolerance):
     task = "multilabel" if truth.ndim == 2 else "regression"
     run(program, "train", "--data", folder, "--task", task, "--target=target", "--store=none", "--out=m", *flags)
     run(program, "export", "m", "--out=m.onnx")
-    answers = predict(program, *asked)
+    answers = predict(program, *asked, "--precise")
     exported = onnxruntime.InferenceSession("m.onnx").run(list(answers), inputs)
     for (name, own), other in zip(answers.items(), exported, strict=True):
         if name == "labels":
@@ -67,13 +67,11 @@ def check(program, folder, flags, asked, inputs, truth, tolerance):
         else:
             np.testing.assert_allclose(other, own, rtol=0, atol=tolerance * truth.std(), err_msg=name)
 
-    # For photos, `eval` quantizes activations and `predict` does not, so their answers are not the same.
-    allowed = tolerance if "image" in inputs else 1e-6
-    expected = metrics_of(answers, truth[:TESTED])
+    expected = metrics_of(predict(program, *asked), truth[:TESTED])
     found = json.loads(run(program, "eval", "m", "--data", folder, "--json").splitlines()[-1])["metrics"]
     assert found.keys() == expected.keys()
     for name, value in expected.items():
-        np.testing.assert_allclose(found[name], value, rtol=allowed, err_msg=name)
+        np.testing.assert_allclose(found[name], value, rtol=1e-6, err_msg=name)
     print(folder, task, "agrees:", found)
 
 

@@ -29,7 +29,7 @@ def run(*words):
 def answers(program, network, *flags):
     run(program, "train", "--data=rows.csv", "--store=none", "--features", network, "--out=m.safetensors", *flags)
     run(program, "export", "m.safetensors", "--out=m.onnx")
-    return [json.loads(line) for line in run(program, "predict", "m.safetensors", "rows.csv", "--json").splitlines()]
+    return [json.loads(line) for line in run(program, "predict", "m.safetensors", "rows.csv", "--json", "--precise").splitlines()]
 
 
 def check(expected, found):

@@ -131,7 +131,7 @@ def answers_of_onnx_agree(program, folder, flags):
     """Tunes a model. Returns some photos, and the probabilities of its answers for them."""
     run(f"ffp2p train --data folder:cells --tune --compare false {flags} --out tuned", program, folder, "first")
     paths = sorted(folder.glob("cells/*/1?.png"))
-    said = run(f"ffp2p predict tuned --json {' '.join(map(str, paths))}", program, folder, "first")
+    said = run(f"ffp2p predict tuned --json --precise {' '.join(map(str, paths))}", program, folder, "first")
     ours = [json.loads(line)["probability"] for line in said.splitlines()]
     run("ffp2p export tuned --out tuned.onnx", program, folder, "first")
     session = onnxruntime.InferenceSession(folder / "tuned.onnx")

@@ -72,8 +72,11 @@ pub struct PredictArgs {
     /// Threads to compute with [default: all cores]
     #[arg(long, value_name = "N")]
     pub(crate) threads: Option<usize>,
-    /// Use int8 activations in the pretrained network, as training does; a close answer may change
-    #[arg(long, conflicts_with_all = ["text", "why"])]
+    /// Answer as an exported model does, with float activations; it is slower, and a close answer may differ from the scored one
+    #[arg(long, conflicts_with = "why")]
+    pub(crate) precise: bool,
+    /// Give the answers that were scored, which is the default for models of 0.9 and later
+    #[arg(long, conflicts_with_all = ["precise", "why"])]
     pub(crate) fast: bool,
     /// Let the machines that run `ffp2p join` help; they get the model and the downscaled photos
     #[arg(long, conflicts_with_all = ["text", "why", "share_texts"])]

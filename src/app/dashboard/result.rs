@@ -89,8 +89,7 @@ impl RunResult {
         let answer =
             self.with_model(move |model| match model.predict_encoded("this file", &picture) {
                 Ok(found) if !model.spec.target().is_class() => {
-                    let answer =
-                        AnswerForm::new(&model.spec, None).in_words((&found.probabilities).into());
+                    let answer = AnswerForm::new(&model.spec, None).in_words((&found).into());
                     json!({ "answer": answer }).to_string().into_response()
                 }
                 Ok(found) => json!({ "class": found.class, "probability": found.confidence() })

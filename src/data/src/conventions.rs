@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     backbone_id::BackboneId,
     column::facts::ColumnFacts,
+    column::record::DomainRecord,
     label::Label,
     picture::tones::{Tones, Window},
     shape::SampleKind,
@@ -75,6 +76,10 @@ pub struct Details {
     /// Whether photos for tuning are squeezed into their square. A backbone's id says that for itself.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub squeezed: bool,
+    /// Whether the model's pretrained network answers new samples with the activations that were scored. Without it, they
+    /// are floats, as in an export.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub answers_as_scored: bool,
     /// Whether training draws all classes equally often.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub balanced: bool,
@@ -123,6 +128,9 @@ pub struct Details {
     /// What else new rows are converted by.
     #[serde(skip_serializing_if = "ColumnFacts::is_empty")]
     pub columns: ColumnFacts,
+    /// The blanks, ranges and period of a table's training rows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub domain: Option<DomainRecord>,
     /// The network that turns the free text of a table into features.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub text_encoder: Option<BackboneId>,
@@ -154,6 +162,7 @@ static NO_DETAILS: Details = Details {
     fast_decode: false,
     is_fine_tuning: false,
     squeezed: false,
+    answers_as_scored: false,
     balanced: false,
     temperature: None,
     ood_detector: None,
@@ -169,6 +178,7 @@ static NO_DETAILS: Details = Details {
     unordered_dates: Vec::new(),
     percentages: Vec::new(),
     columns: ColumnFacts::NONE,
+    domain: None,
     text_encoder: None,
     frozen: None,
     baseline: None,

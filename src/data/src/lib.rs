@@ -57,7 +57,7 @@ pub use store::rows::LostSampleError;
 #[doc(hidden)]
 pub use crate::{
     cancelled::{Cancelled, TryWatch},
-    column::{ColumnRole, json as table_json},
+    column::{ColumnRole, json as table_json, record::DomainRecord},
     contents::{
         holds_documents, holds_table,
         names::{ORIGINS_FILE, UNSURE_FOLDER},
@@ -74,8 +74,8 @@ pub use crate::{
         parquet::writer::{Original, ParquetWriter},
         spreadsheet::Spreadsheet,
         table::{
-            PredictionBlock, PredictionInput, PredictionRecord, RowNote, column_names,
-            documents_as_csv, first_rows,
+            ColumnDomain, Domain, PredictionBlock, PredictionInput, PredictionRecord, RowNote,
+            column_names, documents_as_csv, first_rows,
         },
     },
     frame::{Frame, MAX_PHOTO_SIDE, PHOTO_SIDE, Turn},

@@ -12,7 +12,7 @@ pub(super) use self::{
     onnx::{OnnxModel, to_onnx},
     tensor_files::{from_safetensors, write_npz, write_safetensors},
     transformers::{write_published, write_transformers},
-    web_page::write_web_page,
+    web_page::{domain_in_json, write_web_page},
 };
 pub(crate) use self::{
     tensor_files::{PutFile, npy_header},

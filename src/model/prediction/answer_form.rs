@@ -3,9 +3,9 @@
 use ndarray::ArrayView1;
 use serde_json::{Value, json};
 
-use super::bulk::likeliest;
+use super::{Prediction, bulk::likeliest};
 use crate::{
-    data::{CellType, Spreadsheet, listed_names, rounded},
+    data::{CellType, DataError, PredictionInput, RowNote, Spreadsheet, listed_names, rounded},
     ff::{Estimate, LabelSet, Target},
     spec::Spec,
     text::shown,
@@ -13,11 +13,51 @@ use crate::{
 
 pub(super) const LABEL_SEPARATOR: &str = ";";
 
+#[derive(Clone)]
 pub(crate) struct AnswerForm {
     names: Vec<String>,
     target: Target,
     /// The likeliest classes or labels that are shown, if the user has named their number.
     top: Option<usize>,
+    /// Whether the columns end with [`NOTE_COLUMN`].
+    has_notes: bool,
+}
+
+/// The column that says why an answer is a guess. A table has it only if it has such an answer.
+const NOTE_COLUMN: &str = "note";
+
+/// A model's outputs for one sample.
+#[derive(Clone, Copy)]
+pub(crate) struct Outputs<'a> {
+    pub(crate) row: ArrayView1<'a, f32>,
+    /// The note on a row of a table.
+    pub(crate) note: Option<&'a RowNote>,
+}
+
+impl Outputs<'_> {
+    pub(crate) fn is_guess(self) -> bool {
+        self.note.is_some_and(RowNote::is_guess)
+    }
+
+    /// Why the answer is a guess, if it is one.
+    pub(crate) fn reason(self) -> Option<String> {
+        self.note.filter(|note| note.is_guess())?.in_words()
+    }
+
+    /// The number of a model with this target. A guess has no interval, because none was measured on such rows.
+    pub(super) fn estimate(self, target: &Target) -> Option<Estimate> {
+        let mut estimate = target.as_number()?.estimate(self.row[0]);
+        if self.is_guess() {
+            estimate.interval = None;
+        }
+        Some(estimate)
+    }
+}
+
+impl<'a> From<&'a Prediction> for Outputs<'a> {
+    fn from(prediction: &'a Prediction) -> Self {
+        Self { row: (&prediction.probabilities).into(), note: None }
+    }
 }
 
 /// The labels of an answer, the likeliest first.
@@ -41,7 +81,17 @@ pub(super) fn estimate_in_words(Estimate { value, interval, .. }: Estimate) -> S
 
 impl AnswerForm {
     pub(crate) fn new(spec: &Spec, top: Option<usize>) -> Self {
-        Self { names: spec.form.names(spec.network.classes), target: spec.target().clone(), top }
+        Self {
+            names: spec.form.names(spec.network.classes),
+            target: spec.target().clone(),
+            top,
+            has_notes: false,
+        }
+    }
+
+    /// The form for the columns that are added to this table.
+    pub(crate) fn for_table(&self, table: &PredictionInput<'_>) -> Result<Self, DataError> {
+        Ok(Self { has_notes: table.has_guesses()?, ..self.clone() })
     }
 
     pub(crate) fn names(&self) -> &[String] {
@@ -71,17 +121,18 @@ impl AnswerForm {
         self.top.map_or_else(|| self.answer(row), |top| likeliest(row, top))
     }
 
-    fn estimate(&self, row: ArrayView1<'_, f32>) -> Option<Estimate> {
-        Some(self.target.as_number()?.estimate(row[0]))
-    }
-
     /// The names of these labels in one cell.
     pub(crate) fn joined(&self, labels: &[usize]) -> String {
         Vec::from_iter(labels.iter().map(|label| self.names[*label].as_str())).join(LABEL_SEPARATOR)
     }
 
-    pub(crate) fn in_words(&self, row: ArrayView1<'_, f32>) -> String {
-        if let Some(estimate) = self.estimate(row) {
+    pub(crate) fn in_words(&self, outputs: Outputs<'_>) -> String {
+        let mark = if outputs.is_guess() { " (a guess)" } else { "" };
+        self.answer_in_words(outputs) + mark
+    }
+
+    fn answer_in_words(&self, outputs @ Outputs { row, .. }: Outputs<'_>) -> String {
+        if let Some(estimate) = outputs.estimate(&self.target) {
             return estimate_in_words(estimate);
         }
         let named =
@@ -91,8 +142,16 @@ impl AnswerForm {
     }
 
     /// An object.
-    pub(crate) fn to_json(&self, row: ArrayView1<'_, f32>) -> Value {
-        if let Some(Estimate { value, interval, .. }) = self.estimate(row) {
+    pub(crate) fn to_json(&self, outputs: Outputs<'_>) -> Value {
+        let mut answer = self.answer_in_json(outputs);
+        if outputs.is_guess() {
+            answer["guess"] = true.into();
+        }
+        answer
+    }
+
+    fn answer_in_json(&self, outputs @ Outputs { row, .. }: Outputs<'_>) -> Value {
+        if let Some(Estimate { value, interval, .. }) = outputs.estimate(&self.target) {
             let [low, high] = [0, 1].map(|side| interval.map(|bounds| bounds[side]));
             return json!({ "value": value, "low": low, "high": high });
         }
@@ -122,6 +181,12 @@ impl AnswerForm {
 
     /// The columns that [`AnswerForm::exact_cells`] fills.
     pub(crate) fn typed_columns(&self) -> Vec<(String, CellType)> {
+        let mut columns = self.answer_columns();
+        columns.extend(self.has_notes.then(|| (NOTE_COLUMN.to_owned(), CellType::Text)));
+        columns
+    }
+
+    fn answer_columns(&self) -> Vec<(String, CellType)> {
         let (first, others) = match &self.target {
             Target::Labels(_) => (
                 CellType::Text,
@@ -142,9 +207,9 @@ impl AnswerForm {
     }
 
     /// The cells for a file that no spreadsheet opens: nothing is rounded or escaped.
-    pub(crate) fn exact_cells(&self, row: ArrayView1<'_, f32>) -> Vec<String> {
-        match &self.target {
-            Target::Number(_) => self.cells(row, false),
+    pub(crate) fn exact_cells(&self, outputs @ Outputs { row, .. }: Outputs<'_>) -> Vec<String> {
+        let mut cells = match &self.target {
+            Target::Number(_) => self.answer_cells(outputs, false),
             Target::Labels(_) => {
                 let labels = self.joined(&self.answer(row));
                 [labels].into_iter().chain(row.iter().map(f32::to_string)).collect()
@@ -153,7 +218,9 @@ impl AnswerForm {
                 let pair = |label: usize| [self.names[label].clone(), row[label].to_string()];
                 self.listed(row).into_iter().flat_map(pair).collect()
             }
-        }
+        };
+        cells.extend(self.has_notes.then(|| outputs.reason().unwrap_or_default()));
+        cells
     }
 
     /// The length of [`AnswerForm::outputs`].
@@ -162,17 +229,29 @@ impl AnswerForm {
     }
 
     /// All probabilities, or a number and the ends of its interval, which are NaN if there is none.
-    pub(crate) fn outputs(&self, row: ArrayView1<'_, f32>) -> Vec<f64> {
-        let Some(Estimate { value, interval, .. }) = self.estimate(row) else {
+    pub(crate) fn outputs(&self, outputs @ Outputs { row, .. }: Outputs<'_>) -> Vec<f64> {
+        let Some(Estimate { value, interval, .. }) = outputs.estimate(&self.target) else {
             return row.iter().copied().map(f64::from).collect();
         };
         let [low, high] = interval.unwrap_or([f64::NAN; 2]);
         vec![value, low, high]
     }
 
-    pub(crate) fn cells(&self, row: ArrayView1<'_, f32>, has_decimal_commas: bool) -> Vec<String> {
+    pub(crate) fn cells(&self, outputs: Outputs<'_>, has_decimal_commas: bool) -> Vec<String> {
+        let mut cells = self.answer_cells(outputs, has_decimal_commas);
+        if self.has_notes {
+            cells.push(Spreadsheet::text(&outputs.reason().unwrap_or_default()).into_owned());
+        }
+        cells
+    }
+
+    fn answer_cells(
+        &self,
+        outputs @ Outputs { row, .. }: Outputs<'_>,
+        has_decimal_commas: bool,
+    ) -> Vec<String> {
         let number = |text: String| if has_decimal_commas { text.replace('.', ",") } else { text };
-        if let Some(Estimate { value, interval, .. }) = self.estimate(row) {
+        if let Some(Estimate { value, interval, .. }) = outputs.estimate(&self.target) {
             let [low, high] = [0, 1].map(|side| interval.map(|bounds| bounds[side]));
             return [Some(value), low, high]
                 .map(|value| value.map(|value| number(value.to_string())).unwrap_or_default())

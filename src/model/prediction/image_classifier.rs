@@ -104,12 +104,16 @@ impl<M: Deref<Target = Model> + Sync> ImageClassifier<M> {
     /// are inverted.
     pub(super) fn input(&self, file: &[u8]) -> Result<Vec<u8>, ImageFlaw> {
         let (image, is_inverted) = self.decode(file)?;
+        Ok(self.joined_input(image, is_inverted))
+    }
+
+    fn joined_input(&self, image: DecodedImage, is_inverted: bool) -> Vec<u8> {
         if self.is_jpeg() {
             let photos = [image.pixels, image.for_quick].into_iter().zip(self.sides());
             let files = photos.flat_map(|(photo, side)| encode_jpeg_input(&photo, side));
-            return Ok(text_record::from_bytes(&Vec::from_iter(files)));
+            return text_record::from_bytes(&Vec::from_iter(files));
         }
-        Ok([image.pixels, image.for_quick, vec![is_inverted.into()]].concat())
+        [image.pixels, image.for_quick, vec![is_inverted.into()]].concat()
     }
 
     /// The reverse, for bytes of the right length.
@@ -150,10 +154,10 @@ impl<M: Deref<Target = Model> + Sync> ImageClassifier<M> {
             _ => pixels.to_vec(),
         };
         let for_quick = self.quick.as_ref().map(|(quick, _)| for_model(quick.model()));
-        Ok(DecodedImage {
+        Ok(self.as_trained(DecodedImage {
             pixels: for_model(&self.model),
             for_quick: for_quick.unwrap_or_default(),
-        })
+        }))
     }
 
     /// `edit` gets the pixels of each member, with their channels, height and width.
@@ -174,7 +178,7 @@ impl<M: Deref<Target = Model> + Sync> ImageClassifier<M> {
         let (photos, for_quick): (Vec<_>, Vec<_>) =
             images.into_iter().map(|image| (image.pixels, image.for_quick)).unzip();
         let samples = self.reader.samples(&photos, self.fidelity, pool);
-        let own = self.model.own_probabilities(&self.env, &samples, self.fidelity, pool);
+        let own = self.model.own_probabilities(&self.env, &samples, pool);
         let Some((quick, reader)) = &self.quick else {
             return Answered { photos, samples, quick_samples: None, probabilities: own };
         };
@@ -223,14 +227,19 @@ impl<M: Deref<Target = Model> + Sync> ImageClassifier<M> {
         self.predict(vec![image], &Pool::new(1)).swap_remove(0)
     }
 
-    /// Errors call the file `name`.
+    /// An image after the JPEG file that the training would have made of it, if any.
+    fn as_trained(&self, image: DecodedImage) -> DecodedImage {
+        self.split_input(&self.joined_input(image, false)).0
+    }
+
+    /// The image that `predict` answers for a file. Errors call the file `name`.
     pub(super) fn decode_named(
         &self,
         name: &str,
         file: &[u8],
     ) -> Result<DecodedImage, PredictError> {
         self.decode(file)
-            .map(|(image, _)| image)
+            .map(|(image, _)| self.as_trained(image))
             .map_err(|flaw| PredictError::Image(name.to_owned(), flaw))
     }
 }

@@ -20,7 +20,7 @@ use std::{
 
 use self::image_classifier::ImageClassifier;
 pub(crate) use self::{
-    answer_form::{AnswerForm, outputs_in_words},
+    answer_form::{AnswerForm, Outputs, outputs_in_words},
     ood_detector::OodDetector,
     texts::RowAnswers,
 };
@@ -28,9 +28,9 @@ pub use self::{explanation::Explanation, predictor::Predictor, sorter::Sorter};
 use super::trained_network::Model;
 use crate::{
     backbone::FeaturesError,
-    data::{Column, DataError, ImageFlaw, Images, MAX_FILE, listed_names},
+    data::{Column, DataError, ImageFlaw, MAX_FILE, RowNote, listed_names},
     env::{Cancelled, Env},
-    ff::{Estimate, Fidelity, Inline},
+    ff::{Estimate, Fidelity},
     text::shown_path,
 };
 
@@ -57,14 +57,15 @@ pub struct Prediction {
     pub class: String,
     /// The probabilities of all classes or labels. A number has its [output](crate::ff::Target) here.
     pub probabilities: Vec<f32>,
-    /// Whether it is a photo unlike all those of the training. Only quick models and a tuned transformer can tell.
+    /// Whether the sample is unlike those of the training, so that the answer is a guess. A row then has no interval, and
+    /// its `note` says why. Of the models of photos, only quick models and a tuned transformer can tell.
     pub is_out_of_distribution: bool,
     /// The answer of a model of several labels, the likeliest first.
     pub labels: Vec<PredictedLabel>,
     /// The answer of a model of a number.
     pub number: Option<Estimate>,
-    /// Why the answer for a row or a text may be a guess, as `ffp2p predict` words it: a cell is unreadable or far outside
-    /// the training's range, or a text is empty or was cut.
+    /// Why the answer for a row or a text may be a guess, as `ffp2p predict` words it: a cell is missing, unreadable or far
+    /// outside the training's range, or a text is empty or was cut.
     pub note: Option<String>,
 }
 
@@ -171,28 +172,29 @@ impl Model {
         if self.spec.form.has_texts() {
             return Err(PredictError::NeedsTexts(Column::text_names(inputs)));
         }
-        self.classify(Env::process(), scaled_row(inputs, numbers)?)
+        Ok(self.answer_fields(Env::process(), numbers, &[], self.fidelity())?.prediction(self, 0))
+    }
+
+    /// How its pretrained network answers, unless the user chooses. A stored model keeps its answers.
+    pub(crate) fn fidelity(&self) -> Fidelity {
+        if self.spec.extensions().answers_as_scored { Fidelity::Fast } else { Fidelity::Precise }
     }
 
     fn image_classifier(&self, env: &Env) -> Result<ImageClassifier<&Self>, PredictError> {
         if self.spec.form.table.is_empty() {
-            Ok(ImageClassifier::new(env, self, Fidelity::Precise)?)
+            Ok(ImageClassifier::new(env, self, self.fidelity())?)
         } else {
             Err(PredictError::NeedsRow)
         }
     }
 
-    fn classify(&self, env: &Env, sample: Vec<u8>) -> Result<Prediction, PredictError> {
-        let wanted = self.spec.form.measures().into_iter().product();
-        if sample.len() != wanted {
-            return Err(PredictError::Length { found: sample.len(), wanted });
-        }
-        let found = self.probabilities_in(env, &Images::new(wanted, sample), &Inline);
-        Ok(self.prediction(found.row(0).to_vec()))
-    }
-
     /// The answer that one row of [`Model::probabilities`] gives.
     pub(crate) fn prediction(&self, probabilities: Vec<f32>) -> Prediction {
+        self.noted_prediction(probabilities, None)
+    }
+
+    /// `note` is that on a row of a table.
+    fn noted_prediction(&self, probabilities: Vec<f32>, note: Option<&RowNote>) -> Prediction {
         let best = probabilities.iter().enumerate().min_by(|(_, a), (_, b)| b.total_cmp(a));
         let label = best.map_or(0, |(label, _)| label);
         let name = |label: usize| {
@@ -206,7 +208,7 @@ impl Model {
                 name: name(label),
                 probability: probabilities[label],
             }));
-        let number = target.as_number().map(|scale| scale.estimate(probabilities[0]));
+        let number = Outputs { row: (&probabilities).into(), note }.estimate(target);
         let class = match number {
             Some(estimate) => answer_form::estimate_in_words(estimate),
             None if target.is_class() => name(label),
@@ -217,10 +219,10 @@ impl Model {
             label,
             class,
             probabilities,
-            is_out_of_distribution: false,
+            is_out_of_distribution: note.is_some_and(RowNote::is_guess),
             labels,
             number,
-            note: None,
+            note: note.and_then(RowNote::in_words),
         }
     }
 }
@@ -229,18 +231,4 @@ impl Model {
 fn read_bounded(file: impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     file.take(MAX_FILE + 1).read_to_end(&mut bytes).map(|_| bytes)
-}
-
-/// The bytes of the numbers that [`Model::predict_row`] takes.
-fn scaled_row(inputs: &[Column], numbers: &[f64]) -> Result<Vec<u8>, PredictError> {
-    if numbers.len() == inputs.len() {
-        return Ok(Column::scaled(inputs, numbers));
-    }
-    let wanted = Column::fields(inputs).count();
-    if numbers.len() != wanted {
-        return Err(PredictError::Length { found: numbers.len(), wanted });
-    }
-    let each =
-        Column::fields(inputs).zip(numbers).flat_map(|((_, count), number)| vec![*number; count]);
-    Ok(Column::scaled(inputs, &each.collect::<Vec<_>>()))
 }

@@ -16,6 +16,7 @@ use crate::{
     cache::answers::VERIFIED_PERCENT,
     data::{DateOrder, Hints, PredictionInput},
     env::Env,
+    ff::Fidelity,
     model::trained_network::Model,
     system::pool::Pool,
 };
@@ -46,7 +47,7 @@ const BLOCK_ROWS: usize = 1000;
 pub struct Predictor {
     model: Arc<Model>,
     threads: usize,
-    is_fast: bool,
+    fidelity: Fidelity,
     is_resumable: bool,
     date_order: Option<DateOrder>,
 }
@@ -80,10 +81,11 @@ impl Predictor {
     /// A predictor that uses all cores, and writes nothing to the disk.
     #[must_use]
     pub fn new(model: impl Into<Arc<Model>>) -> Self {
+        let model = model.into();
         Self {
-            model: model.into(),
+            fidelity: model.fidelity(),
+            model,
             threads: Env::process().threads(),
-            is_fast: false,
             is_resumable: false,
             date_order: None,
         }
@@ -95,10 +97,16 @@ impl Predictor {
         Self { threads, ..self }
     }
 
-    /// As `--fast`: int8 activations, which may change a close answer.
+    /// As `--precise`: the answers of an exported model, rather than those that were scored.
+    #[must_use]
+    pub fn precise(self) -> Self {
+        Self { fidelity: Fidelity::Precise, ..self }
+    }
+
+    /// As `--fast`: the answers that were scored, also for a model of version 0.8 or earlier.
     #[must_use]
     pub fn fast(self) -> Self {
-        Self { is_fast: true, ..self }
+        Self { fidelity: Fidelity::Fast, ..self }
     }
 
     /// Keeps the answers for photos and texts in the journal of `ffp2p predict`, and computes only new ones.
@@ -142,7 +150,7 @@ impl Predictor {
     /// The answer of each row. Every 1,000 rows are read like one CSV file with these `columns`, which may have any order.
     /// So name the [order of dates](Self::date_order) if it differs from the training's.
     /// If a column is missing or its dates are ambiguous, the stream ends with that error.
-    /// A row with an unreadable or outlying cell gets an answer with a [note](Prediction::note).
+    /// A row with a missing, unreadable or outlying cell gets an answer with a [note](Prediction::note).
     ///
     /// # Errors
     /// If the model was trained on images, its network is not on this machine, or the journal cannot be opened.
@@ -183,7 +191,8 @@ impl Predictor {
 
     fn session(&self) -> Result<Session<'static>, PredictError> {
         let env = Env::process();
-        let inference = Inference::new(env, Arc::clone(&self.model), self.is_fast)?;
+        let inference =
+            Inference::new(env, Arc::clone(&self.model), self.fidelity == Fidelity::Fast)?;
         let mut session = Session::new(env, inference, Pool::new(self.threads), &|_| ());
         if self.is_resumable {
             // A program has not agreed to trust the helpers of earlier commands.
@@ -205,9 +214,7 @@ fn answer_rows(
     let table = PredictionInput::from_rows(header, rows, &model.spec.form.table, hints)?;
     let mut answers = Vec::new();
     session.answer_table(&table, |_, found| {
-        for (row, note) in found.probabilities.rows().into_iter().zip(found.notes) {
-            answers.push(Prediction { note: note.in_words(), ..model.prediction(row.to_vec()) });
-        }
+        answers.extend((0..found.notes.len()).map(|row| found.prediction(model, row)));
         Ok::<_, PredictError>(())
     })?;
     Ok(answers)

@@ -2,10 +2,10 @@
 
 use ndarray::Array2;
 
-use super::{PredictError, Prediction};
+use super::{Outputs, PredictError, Prediction};
 use crate::{
     backbone::{FeaturesError, TextEncoder, is_unreadable, text_record},
-    data::{BackboneId, Column, Images, PredictionBlock, RowNote},
+    data::{BackboneId, Column, Domain, Images, PredictionBlock, RowNote},
     env::Env,
     ff::Fidelity,
     model::trained_network::Model,
@@ -23,6 +23,20 @@ pub(crate) struct RowAnswers {
     pub(crate) embeddings: Vec<Vec<f32>>,
 }
 
+impl RowAnswers {
+    pub(crate) fn outputs(&self, row: usize) -> Outputs<'_> {
+        Outputs { row: self.probabilities.row(row), note: Some(&self.notes[row]) }
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = Outputs<'_>> {
+        (0..self.notes.len()).map(|row| self.outputs(row))
+    }
+
+    pub(crate) fn prediction(&self, model: &Model, row: usize) -> Prediction {
+        model.noted_prediction(self.probabilities.row(row).to_vec(), Some(&self.notes[row]))
+    }
+}
+
 impl Model {
     /// Classifies a row with free text. `numbers` are those of its other columns, as for [`Model::predict_row`], and
     /// `texts` has one for each text column, in their order.
@@ -34,7 +48,7 @@ impl Model {
         numbers: &[f64],
         texts: &[&str],
     ) -> Result<Prediction, PredictError> {
-        self.answer_texts(Env::process(), numbers, texts)
+        Ok(self.answer_texts(Env::process(), numbers, texts, self.fidelity())?.prediction(self, 0))
     }
 
     /// As [`Model::predict_text`], in this environment.
@@ -43,29 +57,34 @@ impl Model {
         env: &Env,
         numbers: &[f64],
         texts: &[&str],
-    ) -> Result<Prediction, PredictError> {
-        let inputs = &self.spec.form.table;
-        let columns = Column::text_names(inputs);
+        fidelity: Fidelity,
+    ) -> Result<RowAnswers, PredictError> {
+        let columns = Column::text_names(&self.spec.form.table);
         if columns.is_empty() {
             return Err(PredictError::NoText);
         }
         if texts.len() != columns.len() {
             return Err(PredictError::NeedsTexts(columns));
         }
+        self.answer_fields(env, numbers, texts, fidelity)
+    }
 
-        let mut row = super::scaled_row(Column::before_texts(inputs), numbers)?;
-        row.resize(inputs.len(), 0);
+    /// Answers one row, which has a text for each text column.
+    pub(super) fn answer_fields(
+        &self,
+        env: &Env,
+        numbers: &[f64],
+        texts: &[&str],
+        fidelity: Fidelity,
+    ) -> Result<RowAnswers, PredictError> {
+        let inputs = &self.spec.form.table;
         // Table cells are trimmed too.
         let texts = Vec::from_iter(texts.iter().map(|text| text.trim()));
-        let found = self.answer_rows(
-            env,
-            &Images::new(inputs.len(), row),
-            &texts,
-            vec![RowNote::default()],
-            &Pool::new(1),
-        )?;
-        let note = found.notes[0].in_words();
-        Ok(Prediction { note, ..self.prediction(found.probabilities.row(0).to_vec()) })
+        let fields = fields(Column::before_texts(inputs), numbers)?;
+        let (mut row, note) = Domain::new(inputs, &self.spec.hints()).encode(&fields, &texts);
+        row.resize(inputs.len(), 0);
+        let rows = Images::new(inputs.len(), row);
+        Ok(self.answer_rows(env, &rows, &texts, vec![note], fidelity, &Pool::new(1))?)
     }
 
     pub(crate) fn answer_block(
@@ -77,7 +96,14 @@ impl Model {
         if block.samples().count() == 0 {
             return Ok(RowAnswers::default());
         }
-        self.answer_rows(env, block.samples(), block.texts(), block.notes().to_vec(), pool)
+        self.answer_rows(
+            env,
+            block.samples(),
+            block.texts(),
+            block.notes().to_vec(),
+            self.fidelity(),
+            pool,
+        )
     }
 
     fn answer_rows(
@@ -86,6 +112,7 @@ impl Model {
         rows: &Images,
         texts: &[&str],
         mut notes: Vec<RowNote>,
+        fidelity: Fidelity,
         pool: &Pool,
     ) -> Result<RowAnswers, FeaturesError> {
         let mut with_features = None;
@@ -93,7 +120,7 @@ impl Model {
             let encoder = TextEncoder::cached(env, id)?;
             let inputs = self.text_inputs(&encoder, rows, texts, &mut notes, pool)?;
             let inputs = Vec::from_iter(inputs.iter().map(Vec::as_slice));
-            with_features = Some(self.text_samples(&encoder, &inputs, Fidelity::Precise, pool));
+            with_features = Some(self.text_samples(&encoder, &inputs, fidelity, pool));
         }
         let probabilities =
             self.probabilities_in(env, with_features.as_ref().unwrap_or(rows), pool);
@@ -163,6 +190,24 @@ impl Model {
         }
         Images::new(table.len(), samples)
     }
+}
+
+/// One number for each of [`Column::fields`], from those that [`Model::predict_row`] takes.
+fn fields(inputs: &[Column], numbers: &[f64]) -> Result<Vec<f64>, PredictError> {
+    let wanted = Column::fields(inputs).count();
+    if numbers.len() == wanted {
+        return Ok(numbers.to_vec());
+    }
+    if numbers.len() != inputs.len() {
+        return Err(PredictError::Length { found: numbers.len(), wanted });
+    }
+    let mut fields = Vec::new();
+    let mut start = 0;
+    for (_, count) in Column::fields(inputs) {
+        fields.push(numbers[start]);
+        start += count;
+    }
+    Ok(fields)
 }
 
 /// Why a text tells the model nothing.

@@ -9,7 +9,7 @@ use crate::{
     data::{Column, Data, Images, Label, Task},
     env::Env,
     events::report_parts::ColumnImportance,
-    ff::{Answers, epoch_order},
+    ff::{Answers, Metric, epoch_order},
     model::{Model, WrongAnswer, labels::values_in},
     system::pool::Pool,
     text::{NameIndex, shown},
@@ -59,7 +59,8 @@ pub(crate) fn importance(
     } else {
         return Vec::new();
     };
-    let accuracy = |without: Option<&str>| {
+    // The accuracy or the main metric, and the mean error of a number.
+    let scores = |without: Option<&str>| {
         let cells = (0..count).flat_map(|row| (0..inputs.len()).map(move |input| (row, input)));
         let bytes = cells.map(|(row, input)| {
             let is_shuffled = without == Some(sources[input]);
@@ -69,7 +70,8 @@ pub(crate) fn importance(
         let samples = Images::new(inputs.len(), bytes.collect());
         let outputs = model.probabilities_in(env, &samples, pool);
         if let Some(found) = model.spec.target().metrics(&outputs, &values) {
-            return found.metrics.values().next().map_or(0.0, |main| *main);
+            let main = found.metrics.values().next().map_or(0.0, |main| *main);
+            return (main, found.metrics.get(&Metric::Mae).copied());
         }
         let predicted = Answers::classes(&outputs);
         let right =
@@ -77,14 +79,19 @@ pub(crate) fn importance(
                 let class = &data.names()[usize::from(label)];
                 names.position(class) == Some(usize::from(predicted))
             });
-        right.count() as f64 / count as f64
+        (right.count() as f64 / count as f64, None)
     };
 
-    let all = accuracy(None);
-    let mut found: Vec<_> = columns
-        .into_iter()
-        .map(|name| ColumnImportance { column: name.to_owned(), lost: all - accuracy(Some(name)) })
-        .collect();
+    let (score, error) = scores(None);
+    let mut found = Vec::new();
+    for name in columns {
+        let (own_score, own_error) = scores(Some(name));
+        found.push(ColumnImportance {
+            column: name.to_owned(),
+            lost: score - own_score,
+            added_error: own_error.zip(error).map(|(own, error)| own - error),
+        });
+    }
     found.sort_by(|one, other| other.lost.total_cmp(&one.lost));
     found
 }
@@ -98,7 +105,9 @@ pub(crate) fn importance_in_words(task: Task, columns: &[ColumnImportance]) -> O
     let named: Vec<_> = columns
         .iter()
         .take(MAX_LISTED)
-        .map(|ColumnImportance { column, lost }| format!("{} {:.1}", shown(column), 100.0 * lost))
+        .map(|ColumnImportance { column, lost, .. }| {
+            format!("{} {:.1}", shown(column), 100.0 * lost)
+        })
         .collect();
     let figure = match task {
         Task::Multilabel => "micro-F1",

@@ -11,7 +11,7 @@ use crate::{
     backbone::{Backbone, FeaturesError, extract_test},
     data::{BackboneId, Data, Frame, Images, StoredRows, TryWatch, rescaled},
     env::Env,
-    ff::{Fidelity, Inline, Member, Network, Target, Tensor, TensorView, Workers},
+    ff::{Inline, Member, Network, Target, Tensor, TensorView, Workers},
     model::tuning::{
         comparison::Which,
         quick_file::{RecordedProbabilities, recorded_for_test},
@@ -234,7 +234,7 @@ impl Model {
         workers: &dyn Workers,
     ) -> Result<Array2<f32>, FeaturesError> {
         let (samples, _) = data.test(1);
-        let own = self.own_probabilities(env, samples, Fidelity::Precise, workers);
+        let own = self.own_probabilities(env, samples, workers);
         let Some(quick) = self.quick_member() else { return Ok(own) };
         let outputs = quick.answer_test_photos(env, &self.spec, data, &mut |_, _| Ok(()))?;
         let rows = outputs.rows(env, &Vec::from_iter(0..data.shape().test));

@@ -24,8 +24,8 @@ use serde_json::json;
 use super::{
     error::ModelError,
     formats::{
-        FileKind, Format, OnnxModel, PutFile, from_safetensors, only_written, to_onnx, write_npz,
-        write_published, write_safetensors, write_transformers, write_web_page,
+        FileKind, Format, OnnxModel, PutFile, domain_in_json, from_safetensors, only_written,
+        to_onnx, write_npz, write_published, write_safetensors, write_transformers, write_web_page,
     },
     results::probabilities,
     scoring::blocks,
@@ -36,8 +36,8 @@ use crate::{
     data::{Background, Column, Frame, Images, gather, lfs_pointer},
     env::Env,
     ff::{
-        Fidelity, Layers, LinearProbe, Network, NetworkSpec, Shard, ShardState, Workers, answer,
-        hash_layers, model_hash,
+        Layers, LinearProbe, Network, NetworkSpec, Shard, ShardState, Workers, answer, hash_layers,
+        model_hash,
     },
     spec::{
         Classifier, Spec,
@@ -160,7 +160,7 @@ impl Model {
         images: &Images,
         workers: &dyn Workers,
     ) -> Array2<f32> {
-        let own = self.own_probabilities(env, images, Fidelity::Precise, workers);
+        let own = self.own_probabilities(env, images, workers);
         let Some(quick) = self.quick_member() else { return own };
         match quick.answer_resized(env, images, self.spec.form.height) {
             Ok(found) => weighted_mean(own, &found, quick.percent()),
@@ -173,12 +173,11 @@ impl Model {
         &self,
         env: &Env,
         images: &Images,
-        fidelity: Fidelity,
         workers: &dyn Workers,
     ) -> Array2<f32> {
         drop(attach_frozen(env, &self.spec));
         let by_goodness = self.spec.classifier == Classifier::Goodness;
-        let mut layers = InferenceLayers::new(&self.spec, &self.network, fidelity);
+        let mut layers = &self.network;
         let mut all = Array2::zeros((0, self.spec.network.classes));
         for block in blocks(&self.spec.network, images.count()) {
             let pixels = gather(images, &block);
@@ -195,10 +194,9 @@ impl Model {
         &self,
         samples: &Images,
         layer: usize,
-        fidelity: Fidelity,
         workers: &dyn Workers,
     ) -> Vec<Vec<f32>> {
-        let mut layers = InferenceLayers::new(&self.spec, &self.network, fidelity);
+        let mut layers = &self.network;
         let mut rows = Vec::new();
         for block in blocks(&self.spec.network, samples.count()) {
             let Ok(found) = crate::ff::embed(&mut layers, &gather(samples, &block), layer, workers);
@@ -285,6 +283,10 @@ impl Model {
         };
         if let Some(Extractor::Texts(encoder)) = &extractor {
             metadata.insert("ffp2p.tokenizer".to_owned(), encoder.exported_tokenizer()?);
+        }
+
+        if format == FileKind::Html && !form.table.is_empty() {
+            metadata.insert("ffp2p.domain".to_owned(), domain_in_json(&self.spec));
         }
 
         let quick = quick.as_ref().map(|quick| (quick.model().for_onnx(), quick.percent()));
@@ -428,35 +430,6 @@ impl Model {
         model.with_member_of_file(&metadata, tensors).ok_or_else(|| {
             wrong("its quick model or a calibration does not fit its tuned model".to_owned())
         })
-    }
-}
-
-/// Lets a tuned transformer answer with the int8 activations of its training.
-struct InferenceLayers<'a> {
-    network: &'a Network,
-    is_estimate: bool,
-}
-
-impl<'a> InferenceLayers<'a> {
-    /// Other networks stay precise: they would have to quantize their weights for each batch.
-    fn new(spec: &Spec, network: &'a Network, fidelity: Fidelity) -> Self {
-        Self { network, is_estimate: fidelity == Fidelity::Fast && spec.frozen_weights().is_some() }
-    }
-}
-
-impl Layers for InferenceLayers<'_> {
-    type Error = !;
-
-    fn spec(&self) -> &NetworkSpec {
-        self.network.spec()
-    }
-
-    fn is_estimate(&self) -> bool {
-        self.is_estimate
-    }
-
-    fn layer(&mut self, layer: usize) -> Result<Cow<'_, [ShardState]>, !> {
-        self.network.layer(layer)
     }
 }
 

@@ -275,6 +275,11 @@ impl Project {
         serde_json::from_slice(&file).ok().filter(|contributor: &Contributor| contributor.id == id)
     }
 
+    /// The name of the contributor who sent this photo, if one did.
+    pub(super) fn contributor_name(&self, photo: &str) -> Option<String> {
+        Some(self.contributor(contributor_of(photo)?)?.name)
+    }
+
     /// The contributor with this id, who is added if need be.
     pub(crate) fn enrol(
         &self,

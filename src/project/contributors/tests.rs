@@ -162,6 +162,15 @@ fn a_contributor_is_taken_out_as_a_whole_and_comes_back_by_undo() {
 }
 
 #[test]
+fn undo_names_a_guests_photo_by_its_guest() {
+    let (_folder, _, project, ids) = with_classes();
+    let photo = send(&project, &enrolled(&project, 1, Kind::Guest), &ids[0], 1).unwrap();
+    project.admit_staged().unwrap();
+    project.remove_photo_of(None, &photo).unwrap();
+    assert_eq!(project.undo().unwrap().in_words(), "deleted a photo of pc from ants");
+}
+
+#[test]
 fn a_contributor_who_swaps_the_classes_fails_where_it_is_unseen() {
     let (_folder, _, project, _) = with_classes();
     let train = || {

@@ -199,10 +199,13 @@ impl Project {
         )?)
     }
 
-    /// The importance of its table's columns, as `eval` gives it. Empty after a change, because the test rows may differ.
+    /// The importance of its table's columns, as `eval` gives it. Empty after a change of the table or of what is
+    /// learnt, because the test rows may differ. Leaving columns out changes neither.
     pub(crate) fn importance(&self) -> Result<Vec<ColumnImportance>, ProjectError> {
         let trained = self.trained()?;
-        if !self.has_table() || trained.is_changed() {
+        let learnt = &trained.record.examples;
+        let present = Examples { ignored: learnt.ignored.clone(), ..Examples::of(self) };
+        if !self.has_table() || !learnt.teach_the_same(&present, &trained.model.spec) {
             return Ok(Vec::new());
         }
 

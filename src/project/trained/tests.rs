@@ -145,9 +145,10 @@ fn another_table_label_column_or_task_shows() {
     for is_ignored in [true, false] {
         project.set_ignored("size", is_ignored).unwrap();
         assert_eq!(is_changed(&project), is_ignored);
-        assert_eq!(project.importance().unwrap().len(), if is_ignored { 0 } else { 2 });
+        assert_eq!(project.importance().unwrap().len(), 2);
     }
     add(61);
+    assert!(project.importance().unwrap().is_empty());
     assert!(is_changed(&project));
 }
 

@@ -24,7 +24,7 @@ use super::{
     classes::{MARK, Mark, SPLITS},
     failed,
     folder::{Project, Projects, now},
-    names::{listed, numbered},
+    names::{contributor_of, listed, numbered},
     refused,
 };
 use crate::{
@@ -55,6 +55,9 @@ const NOTE: &str = "step.json";
 /// The name of a deleted project or a replaced table in its step.
 pub(super) const CONTENT: &str = "content";
 
+/// Stands for a contributor whose name a step lacks.
+const SOMEONE: &str = "a contributor";
+
 /// What a step did.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -62,11 +65,17 @@ pub(super) enum Act {
     RemovedPhoto {
         photo: String,
         class: Mark,
+        /// The contributor who sent the photo.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        guest: Option<String>,
     },
     MovedPhoto {
         photo: String,
         from: Mark,
         to: Mark,
+        /// The contributor who sent the photo.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        guest: Option<String>,
     },
     RemovedClass {
         class: Mark,
@@ -110,6 +119,17 @@ impl Step {
     #[must_use]
     pub fn in_words(&self) -> String {
         let words = match &self.act {
+            // The file of a contributed photo is named by hashes.
+            Act::RemovedPhoto { photo, class, guest } if contributor_of(photo).is_some() => {
+                format!(
+                    "deleted a photo of {} from {}",
+                    guest.as_deref().unwrap_or(SOMEONE),
+                    class.name
+                )
+            }
+            Act::MovedPhoto { photo, to, guest, .. } if contributor_of(photo).is_some() => {
+                format!("moved a photo of {} to {}", guest.as_deref().unwrap_or(SOMEONE), to.name)
+            }
             Act::RemovedPhoto { photo, .. } => format!("deleted the photo {photo}"),
             Act::MovedPhoto { photo, to, .. } => format!("moved {photo} to {}", to.name),
             Act::RemovedClass { class } => format!("deleted the class {}", class.name),
@@ -367,7 +387,7 @@ impl Project {
                 self.restore_contributor(&step.folder, id, classes)?;
             }
             // A photo that was deleted by hand must not block the earlier steps.
-            Act::MovedPhoto { photo, from, to } => {
+            Act::MovedPhoto { photo, from, to, .. } => {
                 let to = self.marks().into_iter().find(|mark| mark.id == to.id);
                 if let Some(found) = to.and_then(|to| self.locate_in(to, photo)) {
                     let target = self.free_path(&found, &self.revived(from)?)?;

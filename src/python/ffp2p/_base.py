@@ -321,8 +321,13 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         Watcher(False, None).tell(f"{_admitted(secret)} can help, and they get the model and the samples")
         return network, secret
 
-    def _ask(self, X: Any, flag: str, options: Mapping[str, Any]) -> tuple[NDArray[Any], Any]:
-        """The array that this flag of `predict` writes, and the index of its rows."""
+    def _ask(
+        self, X: Any, flag: str, options: Mapping[str, Any], added: dict[str, Any] | None = None
+    ) -> tuple[NDArray[Any], Any]:
+        """The array that this flag of `predict` writes, and the index of its rows.
+
+        If any answer is a guess, `added` gets the column `note`, which says why.
+        """
         check_is_fitted(self)
         samples = None if is_path(X) else Samples(X, wants_photos=not self._columns)
         options = _normalized(options)
@@ -331,12 +336,15 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
         files: list[str] = []
         failures: list[str] = []
         warnings: list[str] = []
+        guesses: dict[int, str] = {}
 
         def take(event: Event) -> None:
             if event.get("event") == "warning":
                 warnings.append(event["message"])
             elif "error" in event:
                 failures.append(event["error"])
+            elif "row" in event:
+                guesses[event["row"] - 1] = event["note"] or ""
             elif "file" in event:
                 files.append(event["file"])
 
@@ -356,6 +364,8 @@ class Estimator(BaseEstimator):  # type: ignore[misc]
             array = np.load(folder / f"{flag}.npy")
         for message in warnings:
             warn(explain(message))
+        if guesses and added is not None:
+            added["note"] = [guesses.get(row) for row in range(len(array))]
         return array, samples.index if samples else files or None
 
     def _frame(self, X: Any, columns: Mapping[Any, Any], index: Any) -> Any:

@@ -36,7 +36,7 @@ class Classifier(ClassifierMixin, Estimator):  # type: ignore[misc]
             self._set_labels(self._labels, self._facts)
 
     def predict(self, X: Any, **options: Any) -> NDArray[Any]:
-        """The answers in the form of `y`. `options` are flags of `ffp2p predict`, such as `fast=True`."""
+        """The answers in the form of `y`. `options` are flags of `ffp2p predict`, such as `precise=True`."""
         probabilities = self.predict_proba(X, **options)
         if np.isnan(probabilities).any():
             raise DataError("a row of the file has no answer; `predict_frame` shows which")
@@ -47,8 +47,12 @@ class Classifier(ClassifierMixin, Estimator):  # type: ignore[misc]
         return self._probabilities(self._ask(X, "outputs", options)[0])
 
     def predict_frame(self, X: Any, **options: Any) -> Any:
-        """`prediction` and `confidence`, with the index of `X`. Several labels each get `confidence_LABEL`."""
-        outputs, index = self._ask(X, "outputs", options)
+        """`prediction` and `confidence`, with the index of `X`. Several labels each get `confidence_LABEL`.
+
+        If any answer is a guess, a column `note` says why.
+        """
+        added: dict[str, Any] = {}
+        outputs, index = self._ask(X, "outputs", options, added)
         probabilities = self._probabilities(outputs)
         labels = self._labels
         threshold = self._facts.get("threshold", 0)
@@ -61,7 +65,7 @@ class Classifier(ClassifierMixin, Estimator):  # type: ignore[misc]
             confidences = {}
             for label, column in zip(labels.classes, probabilities.T, strict=True):
                 confidences[unused(f"confidence_{label}", confidences)] = column
-        return self._frame(X, {"prediction": answers.mask(np.isnan(outputs[:, 0])), **confidences}, index)
+        return self._frame(X, {"prediction": answers.mask(np.isnan(outputs[:, 0])), **confidences, **added}, index)
 
     def _probabilities(self, outputs: NDArray[np.float64]) -> NDArray[np.float64]:
         probabilities = outputs[:, self._places]
@@ -101,18 +105,21 @@ class Regressor(RegressorMixin, Estimator):  # type: ignore[misc]
     _task = "regression"
 
     def predict(self, X: Any, **options: Any) -> NDArray[np.float64]:
-        """`options` are flags of `ffp2p predict`, such as `fast=True`."""
+        """`options` are flags of `ffp2p predict`, such as `precise=True`."""
         return self._ask(X, "outputs", options)[0][:, 0].copy()
 
     def predict_interval(self, X: Any, **options: Any) -> Any:
-        """`low` and `high` of a 90 % prediction interval, with the index of `X`. They are NaN after too few samples."""
+        """`low` and `high` of a 90 % prediction interval, with the index of `X`. They are NaN for a guess, and after too
+        few samples.
+        """
         outputs, index = self._ask(X, "outputs", options)
         return self._frame(X, {"low": outputs[:, 1], "high": outputs[:, 2]}, index)
 
     def predict_frame(self, X: Any, **options: Any) -> Any:
-        """`prediction`, `low` and `high`, with the index of `X`."""
-        outputs, index = self._ask(X, "outputs", options)
-        return self._frame(X, dict(zip(("prediction", "low", "high"), outputs.T, strict=True)), index)
+        """`prediction`, `low` and `high`, with the index of `X`. If any answer is a guess, a column `note` says why."""
+        added: dict[str, Any] = {}
+        outputs, index = self._ask(X, "outputs", options, added)
+        return self._frame(X, dict(zip(("prediction", "low", "high"), outputs.T, strict=True)) | added, index)
 
     def _encode_target(self, y: Any, name: str, taken: list[str]) -> tuple[Any, dict[str, pa.Array], dict[str, Any]]:
         if is_polars(y):

@@ -24,7 +24,7 @@ TRAINING_COMMANDS = ("train", "join", "sweep")
 LEAVING_SECONDS = 20
 
 # Flags that take no value, not even `false`.
-BARE_FLAGS = ("share-photos", "share-texts", "nice", "no-mdns", "fast", "dashboard")
+BARE_FLAGS = ("share-photos", "share-texts", "nice", "no-mdns", "fast", "precise", "dashboard")
 
 # For failures without an event, such as an unknown flag.
 BY_EXIT_CODE: dict[int, type[Ffp2pError]] = {2: SettingsError, 130: StoppedError}

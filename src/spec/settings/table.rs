@@ -69,7 +69,7 @@ macro_rules! settings_table {
                 adjust_logits(BOOL): bool, rule: "true for photos with rare classes", inherited: true;
 
                 /// Leave out these columns of a table.
-                /// Separate their names with commas, or repeat the flag.
+                /// Separate their names with commas, or repeat the flag. `%2C` stands for a comma within a name.
                 ignore(COLUMNS): Vec<String>, rule: "none";
 
                 /// Read exactly these columns of a table as free text.

@@ -5,12 +5,10 @@ use std::{
     io::{self, Write},
 };
 
-use ndarray::Array2;
-
 use crate::{
     app::view::StandardOutput,
     data::{DataError, ParquetWriter, PredictionBlock, PredictionInput, Spreadsheet},
-    model::AnswerForm,
+    model::{AnswerForm, RowAnswers},
 };
 
 /// Where a table with its answers goes.
@@ -20,7 +18,12 @@ pub(super) enum Out<'a> {
     StandardOutput,
 }
 
-pub(super) enum AnsweredTable<'a> {
+pub(super) struct AnsweredTable<'a> {
+    form: AnswerForm,
+    sink: Sink<'a>,
+}
+
+enum Sink<'a> {
     Csv { out: Box<dyn Write + 'a>, has_decimal_commas: bool },
     Parquet { out: Box<ParquetWriter<&'a mut File>>, has_original: bool },
 }
@@ -31,6 +34,7 @@ impl<'a> Out<'a> {
         table: &PredictionInput<'_>,
         form: &AnswerForm,
     ) -> Result<AnsweredTable<'a>, E> {
+        let form = form.for_table(table)?;
         let header = table.answered_header(&form.columns());
         let (mut out, header): (Box<dyn Write>, _) = match self {
             Self::Csv(file) => (Box::new(file), &header[..]),
@@ -40,11 +44,12 @@ impl<'a> Out<'a> {
                 let has_original = original.is_some();
                 let columns = table.typed_columns(original.as_ref(), form.typed_columns())?;
                 let out = ParquetWriter::new(file, original, &columns)?.into();
-                return Ok(AnsweredTable::Parquet { out, has_original });
+                return Ok(AnsweredTable { form, sink: Sink::Parquet { out, has_original } });
             }
         };
         out.write_all(header)?;
-        Ok(AnsweredTable::Csv { out, has_decimal_commas: table.has_decimal_commas() })
+        let sink = Sink::Csv { out, has_decimal_commas: table.has_decimal_commas() };
+        Ok(AnsweredTable { form, sink })
     }
 }
 
@@ -52,17 +57,17 @@ impl AnsweredTable<'_> {
     pub(super) fn add(
         &mut self,
         block: &PredictionBlock<'_>,
-        outputs: &Array2<f32>,
-        form: &AnswerForm,
+        answers: &RowAnswers,
     ) -> io::Result<()> {
+        let form = &self.form;
         let columns = form.typed_columns().len();
-        let rows = outputs.rows().into_iter();
-        match self {
-            Self::Csv { out, has_decimal_commas } => {
+        let rows = answers.all();
+        match &mut self.sink {
+            Sink::Csv { out, has_decimal_commas } => {
                 let cells = rows.map(|row| form.cells(row, *has_decimal_commas));
                 out.write_all(&block.answered(columns, cells))
             }
-            Self::Parquet { out, has_original } => {
+            Sink::Parquet { out, has_original } => {
                 let cells = rows.map(|row| form.exact_cells(row));
                 block.typed_rows(*has_original, columns, cells).try_for_each(|row| out.row(row))
             }
@@ -70,9 +75,9 @@ impl AnsweredTable<'_> {
     }
 
     pub(super) fn finish(self) -> io::Result<()> {
-        match self {
-            Self::Csv { mut out, .. } => out.flush(),
-            Self::Parquet { out, .. } => out.finish().map(drop),
+        match self.sink {
+            Sink::Csv { mut out, .. } => out.flush(),
+            Sink::Parquet { out, .. } => out.finish().map(drop),
         }
     }
 }

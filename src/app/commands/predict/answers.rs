@@ -15,7 +15,7 @@ use crate::{
         view::{self, Counter, complain},
     },
     data::{RowNote, counted},
-    model::{AnswerForm, Model, Prediction, UNLIKE},
+    model::{AnswerForm, Model, Outputs, Prediction, UNLIKE},
     text::{shown, thousands},
 };
 
@@ -80,22 +80,28 @@ impl Answers {
         self.count((&prediction.probabilities).into(), prediction.is_out_of_distribution);
         if self.json || !self.is_sorted {
             let note = prediction.is_out_of_distribution.then_some(UNLIKE);
-            self.print(name, ArrayView1::from(&prediction.probabilities), None, note);
+            self.print(name, prediction.into(), None, note);
         }
     }
 
-    /// `line` is `None` for a text file.
+    /// `number` counts the records from 1. `line` is `None` for a text file.
     pub(super) fn print_row(
         &self,
         name: impl Fn() -> String,
-        row: ArrayView1<'_, f32>,
+        number: u64,
+        outputs: Outputs<'_>,
         line: Option<usize>,
-        note: &RowNote,
     ) {
         if self.has_json_rows || (self.json && line.is_none()) {
-            self.print(&name(), row, line, note.in_words().as_deref());
+            self.print(&name(), outputs, line, outputs.note.and_then(RowNote::in_words).as_deref());
         } else if !self.is_quiet {
-            self.print(&name(), row, line, None);
+            self.print(&name(), outputs, line, None);
+        }
+
+        // The array of `--outputs` has no place for the mark.
+        if self.json && !self.has_json_rows && outputs.is_guess() {
+            let mark = json!({ "row": number, "guess": true, "note": outputs.reason() });
+            self.counter.line(&mark.to_string());
         }
     }
 
@@ -111,7 +117,7 @@ impl Answers {
     pub(super) fn print(
         &self,
         sample: &str,
-        row: ArrayView1<'_, f32>,
+        outputs: Outputs<'_>,
         number: Option<usize>,
         note: Option<&str>,
     ) {
@@ -120,11 +126,11 @@ impl Answers {
                 self.remark(&format!("{sample}: {note}"));
             }
             if !self.is_quiet {
-                self.counter.line(&format!("{sample}: {}", self.form.in_words(row)));
+                self.counter.line(&format!("{sample}: {}", self.form.in_words(outputs)));
             }
             return;
         }
-        let mut answer = self.form.to_json(row);
+        let mut answer = self.form.to_json(outputs);
         answer["file"] = sample.into();
         if let Some(number) = number {
             answer["line"] = number.into();

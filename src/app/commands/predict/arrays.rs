@@ -9,7 +9,6 @@ use std::{
 };
 
 use ffp2p_files::atomic_file::folder_of;
-use ndarray::ArrayView1;
 
 use crate::{
     app::{
@@ -18,7 +17,7 @@ use crate::{
         view,
     },
     env::Env,
-    model::{AnswerForm, npy_header},
+    model::{AnswerForm, Outputs, npy_header},
     spec::Spec,
     store::outputs::{Content, write},
     text::shown_path,
@@ -102,7 +101,7 @@ impl Arrays {
         self.embeddings.as_ref().map(|(layer, _)| *layer)
     }
 
-    pub(super) fn add(&mut self, outputs: ArrayView1<'_, f32>, embedding: &[f32]) {
+    pub(super) fn add(&mut self, outputs: Outputs<'_>, embedding: &[f32]) {
         self.rows += 1;
         self.has_answers = true;
         if let Some(file) = &mut self.outputs {

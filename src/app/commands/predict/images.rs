@@ -66,7 +66,7 @@ impl PhotoSink for Outputs<'_> {
             ));
         }
         self.answers.print_photo(&name, &prediction);
-        self.arrays.add((&prediction.probabilities).into(), &embedding);
+        self.arrays.add((&prediction).into(), &embedding);
         if let Some(sorting) = &mut self.sorting {
             sorting.place(&path, file, &prediction);
         }
@@ -74,7 +74,7 @@ impl PhotoSink for Outputs<'_> {
         let Some(table) = &mut self.table else { return };
         let is_unfamiliar =
             self.inference.has_detector().then_some(prediction.is_out_of_distribution);
-        table.add(&name, self.answers.form(), (&prediction.probabilities).into(), is_unfamiliar);
+        table.add(&name, self.answers.form(), (&prediction).into(), is_unfamiliar);
     }
 
     fn on_failure(&mut self, path: PathBuf, error: PredictError) {

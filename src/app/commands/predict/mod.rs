@@ -26,7 +26,11 @@ use crate::{
     app::{cli::PredictArgs, view},
     data::{ORIGINS_FILE, is_container},
     env::{Cancelled, Env},
-    model::bulk::{Inference, Session},
+    ff::Fidelity,
+    model::{
+        Model,
+        bulk::{Inference, Session},
+    },
     spec::{Spec, name_of},
     system::{pool::Pool, writable::is_made_with},
     text::{shown_path, thousands},
@@ -53,10 +57,11 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     }
     require_backbone_of_file(&model)?;
 
+    let fidelity = fidelity(&model, &args);
     let progress = Progress::new(&model, &args);
     let mut answers = Answers::new(&model, &args, progress.counter());
     if !args.text.is_empty() {
-        return rows::answer_texts(&model, &args.text, &answers);
+        return rows::answer_texts(&model, &args.text, fidelity, &answers);
     }
     if let Some(picture) = &args.why {
         return why::explain(&model, &args, picture, &pool, &mut answers);
@@ -69,7 +74,7 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
     }
 
     let env = Env::process();
-    let inference = Inference::new(env, Arc::clone(&model), args.fast)?
+    let inference = Inference::new(env, Arc::clone(&model), fidelity == Fidelity::Fast)?
         .with_embeddings(arrays.embedded_layer());
     let sharing = if args.is_shared() {
         Some(Sharing::start(&model, &args, progress.gauge())?)
@@ -115,6 +120,14 @@ pub(super) fn run(args: PredictArgs) -> Result<(), CommandError> {
         arrays.finish(is_table && answers.failed() == 0)?;
     }
     check_all_read(answers.failed(), is_table || has_sorted || answers.has_photos())
+}
+
+fn fidelity(model: &Model, args: &PredictArgs) -> Fidelity {
+    match (args.fast, args.precise) {
+        (true, _) => Fidelity::Fast,
+        (_, true) => Fidelity::Precise,
+        _ => model.fidelity(),
+    }
 }
 
 fn report_written(

@@ -7,14 +7,13 @@ use std::{
 };
 
 use ffp2p_files::atomic_file::folder_of;
-use ndarray::ArrayView1;
 
 use super::{destination::Destination, photo_table::PhotoTable};
 use crate::{
     app::view::StandardOutput,
     data::{CellType, ParquetWriter},
     env::Env,
-    model::AnswerForm,
+    model::{AnswerForm, Outputs},
     store::outputs::{Content, write},
 };
 
@@ -63,7 +62,7 @@ impl PhotoList {
         &mut self,
         name: &str,
         form: &AnswerForm,
-        outputs: ArrayView1<'_, f32>,
+        outputs: Outputs<'_>,
         is_unfamiliar: Option<bool>,
     ) {
         match self {

@@ -18,6 +18,7 @@ use crate::{
     backbone::FeaturesError,
     data::{Column, DataError, Hints, PredictionInput, PredictionRecord, listed_names},
     env::{Cancelled, Env},
+    ff::Fidelity,
     model::{Model, bulk::Session},
     store::outputs::{self, Content},
     text::shown_path,
@@ -95,13 +96,14 @@ fn replace(
 pub(super) fn answer_texts(
     model: &Model,
     texts: &[String],
+    fidelity: Fidelity,
     answers: &Answers,
 ) -> Result<(), CommandError> {
     let inputs = &model.spec.form.table;
     let texts = Vec::from_iter(texts.iter().map(String::as_str));
     let missing = vec![f64::NAN; Column::fields(inputs).count()];
-    let prediction = model
-        .answer_texts(Env::process(), &missing, &texts)
+    let found = model
+        .answer_texts(Env::process(), &missing, &texts, fidelity)
         .map_err(|error| CommandError::Usage(format!("--text: {error}")))?;
     let others = Column::by_source(Column::before_texts(inputs));
     let others = Vec::from_iter(others.map(|column| Column::source(column).to_owned()));
@@ -111,7 +113,7 @@ pub(super) fn answer_texts(
             listed_names(&others)
         ));
     }
-    answers.print("text", (&prediction.probabilities).into(), None, prediction.note.as_deref());
+    answers.print("text", found.outputs(0), None, found.notes[0].in_words().as_deref());
     Ok(())
 }
 
@@ -152,16 +154,16 @@ fn answer_table(
                 }
             };
 
-            let outputs = found.probabilities.row(row);
-            answers.count(outputs, false);
+            let outputs = found.outputs(row);
+            answers.count(outputs.row, outputs.is_guess());
             arrays.add(outputs, found.embeddings.get(row).map_or(&[], Vec::as_slice));
             notes.add(&found.notes[row], || {
                 line.map_or_else(name, |line| format!("{} (line {line})", name()))
             });
-            answers.print_row(name, outputs, line, &found.notes[row]);
+            answers.print_row(name, number, outputs, line);
         }
         if let Some(out) = &mut out {
-            out.add(block, &found.probabilities, answers.form())?;
+            out.add(block, &found)?;
         }
         Ok::<_, TableError>(())
     })?;

@@ -1,6 +1,6 @@
 //! A model's answers for the host's page and for guests.
 
-use std::{fs, path::PathBuf};
+use std::{collections::BTreeMap, fs, path::PathBuf};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
@@ -15,7 +15,7 @@ use crate::{
     backbone::FeaturesError,
     data::{PredictionInput, PredictionRecord},
     env::Env,
-    model::{AnswerForm, Model, PredictError, Prediction, RowAnswers, UNLIKE},
+    model::{AnswerForm, Model, Outputs, PredictError, Prediction, UNLIKE},
     project::Project,
     system::pool::Pool,
     text::shown_path,
@@ -30,20 +30,19 @@ fn unusable(error: PredictError) -> PageError {
     PageError::Usage(error.to_string())
 }
 
-fn in_json(model: &Model, prediction: &Prediction, note: Option<&str>) -> Value {
+fn in_json(model: &Model, outputs: Outputs<'_>, note: Option<&str>) -> Value {
     let form = AnswerForm::new(&model.spec, None);
-    let mut all =
-        json!({ "answer": form.to_json((&prediction.probabilities).into()), "note": note });
+    let mut all = json!({ "answer": form.to_json(outputs), "note": note });
     // The output for a number is no probability.
     if form.target().as_number().is_none() {
         all["classes"] = json!(form.names());
-        all["probabilities"] = json!(prediction.probabilities);
+        all["probabilities"] = json!(outputs.row.to_vec());
     }
     all
 }
 
 fn photo_in_json(model: &Model, prediction: &Prediction) -> Value {
-    in_json(model, prediction, prediction.is_out_of_distribution.then_some(UNLIKE))
+    in_json(model, prediction.into(), prediction.is_out_of_distribution.then_some(UNLIKE))
 }
 
 pub(super) fn for_photo(model: &Model, file: &[u8]) -> Result<Value, PageError> {
@@ -73,25 +72,34 @@ fn as_file(session: &Session, table: &[u8]) -> Result<(TempDir, PathBuf), PageEr
     Ok((folder, file))
 }
 
-/// Answers for a `table` of one row.
+/// Answers for a row that was typed, which is a JSON object with a text for each column.
+pub(super) fn for_cells(model: &Model, row: &[u8]) -> Result<Value, PageError> {
+    let Ok(row) = serde_json::from_slice::<BTreeMap<String, String>>(row) else {
+        return refused("a row is a JSON object with a text for each column");
+    };
+    let (names, cells): (Vec<_>, Vec<_>) = row.into_iter().unzip();
+    let hints = model.spec.hints();
+    first_row(model, &PredictionInput::from_rows(&names, &[cells], &model.spec.form.table, &hints)?)
+}
+
+/// Answers for the first row of a file.
 pub(super) fn for_row(session: &Session, model: &Model, table: &[u8]) -> Result<Value, PageError> {
     let (_folder, file) = as_file(session, table)?;
+    first_row(model, &PredictionInput::open(&file, &model.spec.form.table, &model.spec.hints())?)
+}
+
+fn first_row(model: &Model, table: &PredictionInput<'_>) -> Result<Value, PageError> {
     let mut first = None;
-    let answered = PredictionInput::open(&file, &model.spec.form.table, &model.spec.hints())?
-        .each_block(|block| {
-            if first.is_none() && block.samples().count() > 0 {
-                first = Some(model.answer_block(Env::process(), block, &Pool::new(1))?);
-            }
-            Ok::<_, FeaturesError>(())
-        });
+    let answered = table.each_block(|block| {
+        if first.is_none() && block.samples().count() > 0 {
+            first = Some(model.answer_block(Env::process(), block, &Pool::new(1))?);
+        }
+        Ok::<_, FeaturesError>(())
+    });
     answered.map_err(|error| unusable(error.into()))?;
 
     let Some(first) = first else { return refused("fill in a field") };
-    Ok(in_json(
-        model,
-        &model.prediction(first.probabilities.row(0).to_vec()),
-        first.notes[0].in_words().as_deref(),
-    ))
+    Ok(in_json(model, first.outputs(0), first.notes[0].in_words().as_deref()))
 }
 
 /// The table with its answers, as `predict --out` writes it, and the first of them in words.
@@ -106,20 +114,20 @@ pub(super) fn for_table(
     let input = PredictionInput::open(&file, &model.spec.form.table, &hints)
         .map_err(|error| PageError::Usage(error.to_string().replace(&shown_path(&file), NAME)))?;
 
-    let form = AnswerForm::new(&model.spec, None);
+    let form = AnswerForm::new(&model.spec, None).for_table(&input)?;
     let columns = form.columns();
     let pool = Pool::new(Pool::default_threads(1));
     let mut csv = input.answered_header(&columns);
     let mut shown = Vec::new();
     let answered = input.each_block(|block| {
-        let RowAnswers { probabilities: outputs, notes, .. } = model.answer_block(Env::process(), block, &pool)?;
+        let found = model.answer_block(Env::process(), block, &pool)?;
         for PredictionRecord { line, sample, .. } in block.records().take(SHOWN_ROWS - shown.len()) {
             shown.push(match sample {
-                Ok(row) => json!({ "line": line, "words": form.in_words(outputs.row(row)), "note": notes[row].in_words() }),
+                Ok(row) => json!({ "line": line, "words": form.in_words(found.outputs(row)), "note": found.notes[row].in_words() }),
                 Err(reason) => json!({ "line": line, "words": null, "note": reason }),
             });
         }
-        let cells = outputs.rows().into_iter().map(|row| form.cells(row, input.has_decimal_commas()));
+        let cells = found.all().map(|row| form.cells(row, input.has_decimal_commas()));
         csv.extend(block.answered(columns.len(), cells));
         Ok::<_, FeaturesError>(())
     });

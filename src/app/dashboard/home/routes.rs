@@ -58,6 +58,7 @@ struct Parameters {
     photo: String,
     large: bool,
     all_rows: bool,
+    cells: bool,
     upload: String,
     path: String,
     class_id: String,
@@ -138,7 +139,7 @@ async fn correct(
 }
 
 /// Answers for the image or the table in the body: for a table's first row, unless `all_rows` is set.
-/// With an upload, the image is also sorted.
+/// With `cells`, the body is one row as JSON. With an upload, the image is also sorted.
 async fn predict(
     State(session): Shared,
     Query(asked): Query<Parameters>,
@@ -147,6 +148,7 @@ async fn predict(
     let answer = blocking(move || {
         let model = session.model(&asked.project(&session)?)?;
         match (model.spec.form.table.is_empty(), asked.upload.as_str()) {
+            (false, _) if asked.cells => answers::for_cells(&model, &body),
             (false, _) if asked.all_rows => answers::for_table(&session, &model, &body),
             (false, _) => answers::for_row(&session, &model, &body),
             (true, "") => answers::for_photo(&model, &body),

@@ -80,6 +80,14 @@ impl DatePart {
         })
     }
 
+    pub(crate) fn is_weekday(self) -> bool {
+        PARTS[self.part] == "weekday"
+    }
+
+    pub(crate) fn is_month_or_day(self) -> bool {
+        matches!(PARTS[self.part], "month" | "day")
+    }
+
     pub(crate) fn order(self) -> DateOrder {
         if self.is_day_first { DateOrder::DayFirst } else { DateOrder::MonthFirst }
     }

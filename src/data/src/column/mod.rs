@@ -14,6 +14,7 @@ pub(crate) mod dates;
 pub(crate) mod facts;
 pub mod json;
 pub(crate) mod moment;
+pub(crate) mod record;
 pub(crate) mod words;
 
 use std::ops::RangeInclusive;
@@ -227,21 +228,9 @@ impl Column {
         low..=high
     }
 
-    /// The range of a column's training values, in words, if `number` is far outside it.
-    pub(crate) fn exceeded_range(column: &[Self], number: f64) -> Option<String> {
-        let (low, high) = Self::training_range(column).into_inner();
-        let margin = MARGIN * (high - low);
-        let is_outside = number < low - margin || number > high + margin;
-        if is_outside && Self::are_ramps(column) { Self::range_in_words(column) } else { None }
-    }
-
     pub(crate) fn range_in_words(column: &[Self]) -> Option<String> {
-        let (low, high) = Self::training_range(column).into_inner();
-        Some(format!(
-            "{} to {}",
-            column.first()?.number_in_words(low),
-            column.last()?.number_in_words(high)
-        ))
+        let range = Self::training_range(column).into_inner().into();
+        (!column.is_empty()).then(|| record::range_in_words(column, range))
     }
 
     /// Whether it comes from a column of free text, rather than one of numbers or categories.
@@ -351,9 +340,6 @@ fn short(mean: f64, deviation: f64) -> Option<(f64, f64)> {
 
 /// Rounds of limiting the weight of frequent values.
 const LIMITING_ROUNDS: usize = 8;
-
-/// A number is unlike those of the training if it lies beyond them by this share of their range.
-const MARGIN: f64 = 0.25;
 
 /// The distinct numbers of a column in ascending order, and how often each occurs.
 #[derive(Debug)]
@@ -508,8 +494,7 @@ mod tests {
         assert_eq!(bytes(&column, 0.0), [0, 0, 0, 0]);
         assert_eq!(bytes(&column, 251.0), [255, 255, 128, 0]);
         assert_eq!(bytes(&column, 1e9), [255; 4]);
-        assert_eq!(Column::exceeded_range(&column, 480.0), None);
-        assert_eq!(Column::exceeded_range(&column, 520.0).unwrap(), "0 to 400");
+        assert_eq!(Column::range_in_words(&column).unwrap(), "0 to 400");
         assert_eq!(ramps([0.0, 1.0].into_iter(), 8).len(), 2);
         assert!(Distribution::of(vec![0.0, -0.0]).is_none());
     }

@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     column::facts::ColumnFacts,
+    column::record::DomainRecord,
     conventions::Details,
     label::targets::Task,
     picture::tones::Tones,
@@ -56,6 +57,8 @@ pub struct Hints {
     pub percentages: Vec<String>,
     /// What else the training has recorded of its columns.
     pub columns: ColumnFacts,
+    /// The blanks, ranges and period of a table's training rows.
+    pub domain: Option<DomainRecord>,
     /// How the set is split.
     pub split: SplitPlan,
     /// Whether a table's inputs are those of an initial model, so that a remark names what they leave out.
@@ -114,6 +117,7 @@ impl Hints {
             percentages: details.percentages.clone(),
             columns: details.columns.clone(),
             declared: details.declared.clone(),
+            domain: details.domain.clone(),
             has_decimal_comma: details.has_decimal_comma,
             ..self
         }

@@ -6,12 +6,13 @@ mod backbone;
 mod graph;
 mod layers;
 mod proto;
+mod rows;
 
 use std::{collections::BTreeMap, io};
 
 use crate::{
     backbone::Extractor,
-    data::Column,
+    data::{Column, Domain},
     ff::{
         Attribute, Goodness, LabelEmbedding, Network, NetworkSpec, Norm, NumberScale,
         OnnxGraph as _, OnnxValue, Tensor, TextNetwork,
@@ -20,6 +21,7 @@ use crate::{
 };
 use graph::{Graph, Number};
 use layers::Tensors;
+use rows::{Row, or_else};
 
 /// Standardised bytes: the value of the mean, and the steps per standard deviation.
 const MEAN: f32 = 128.0;
@@ -40,19 +42,24 @@ pub(crate) fn to_onnx(
 ) -> io::Result<Vec<u8>> {
     let mut graph = Graph::default();
     let photo = model.spec.form.frame().map(|_| backbone::photo(&mut graph));
+    let domain = Domain::new(&model.spec.form.table, &model.spec.hints());
+    let row = Row::new(&mut graph, &domain);
     let target = model.spec.target();
-    let mut scores = calibrated_logits(&mut graph, model, photo.as_ref(), extractor)?;
+    let mut scores = calibrated_logits(&mut graph, model, photo.as_ref(), &row, extractor)?;
     let mut outputs = target.write_outputs(&mut graph, &scores);
     if let Some((quick, percent)) = quick {
         let share = f32::from(percent) / 100.0;
-        let of_quick = calibrated_logits(&mut graph, quick, photo.as_ref(), extractor)?;
+        let of_quick = calibrated_logits(&mut graph, quick, photo.as_ref(), &row, extractor)?;
         let of_quick = quick.spec.target().write_outputs(&mut graph, &of_quick);
         let of_quick = graph.scalar_op("Mul", &of_quick, share);
         let of_tuned = graph.scalar_op("Mul", &outputs, 1.0 - share);
         outputs = graph.op("Add", &[&of_tuned, &of_quick]);
         scores = outputs.clone();
     }
-    name_outputs(&mut graph, &model.spec.network, &scores, &outputs);
+    match target.as_number() {
+        Some(scale) => name_number_outputs(&mut graph, scale, &outputs, &row),
+        None => name_outputs(&mut graph, &model.spec.network, &scores, &outputs),
+    }
     Ok(graph.finish(metadata))
 }
 
@@ -60,9 +67,10 @@ fn calibrated_logits(
     graph: &mut Graph,
     OnnxModel { spec, network }: OnnxModel<'_>,
     photo: Option<&OnnxValue>,
+    row: &Row<'_>,
     extractor: Option<&Extractor>,
 ) -> io::Result<OnnxValue> {
-    let bytes = input(graph, spec, photo, extractor);
+    let bytes = input(graph, spec, photo, row, extractor);
     let scores = if spec.network.layers.has_stages() {
         network
             .write_stages(graph, &bytes)
@@ -110,6 +118,7 @@ fn input(
     graph: &mut Graph,
     spec: &Spec,
     photo: Option<&OnnxValue>,
+    row: &Row<'_>,
     extractor: Option<&Extractor>,
 ) -> OnnxValue {
     let form = &spec.form;
@@ -125,11 +134,12 @@ fn input(
         let image = graph.input("image", Number::U8, &[form.channels, form.height, form.width]);
         graph.cast(&image, Number::F32)
     } else {
+        let others = row.numbers(graph, &form.table);
         let row = match extractor {
             Some(Extractor::Texts(encoder)) => {
-                row_with_texts(graph, &form.table, encoder.network())
+                row_with_texts(graph, &form.table, others, encoder.network())
             }
-            _ => row_input(graph, &form.table),
+            _ => others.unwrap_or_default(),
         };
         let means: Vec<f64> = form.table.iter().map(|column| column.mean).collect();
         let deviations: Vec<f64> = form.table.iter().map(|column| column.deviation).collect();
@@ -138,9 +148,7 @@ fn input(
         let [steps, centre, min, max] = [f64::from(STEPS), f64::from(MEAN) + 0.5, 0.0, 255.0]
             .map(|number| graph.doubles(&[number]));
 
-        // Missing values are NaN, the only value that differs from itself.
-        let is_present = graph.op("Equal", &[&row, &row]);
-        let row = graph.op("Where", &[&is_present, &row, &means]);
+        let row = or_else(graph, &row, &means);
         let offset = graph.op("Sub", &[&row, &means]);
         let offset = graph.op("Div", &[&offset, &deviations]);
         let offset = graph.op("Mul", &[&offset, &steps]);
@@ -152,20 +160,13 @@ fn input(
     }
 }
 
-/// The input `row`, with each number repeated for the ramps of its column.
-fn row_input(graph: &mut Graph, inputs: &[Column]) -> OnnxValue {
-    let fields = Column::fields(inputs).count();
-    let row = graph.input("row", Number::F64, &[fields]);
-    if fields == inputs.len() {
-        return row;
-    }
-    let each = Column::fields(inputs).zip(0..).flat_map(|((_, count), at)| vec![at; count]);
-    let each = graph.ints(&each.collect::<Vec<_>>());
-    graph.op_with("Gather", &[&row, &each], [("axis", Attribute::Int(1))])
-}
-
 /// The input `row`, followed by the features of `input_ids` and `attention_mask`, which have the texts of each row in turn.
-fn row_with_texts(graph: &mut Graph, inputs: &[Column], encoder: &TextNetwork) -> OnnxValue {
+fn row_with_texts(
+    graph: &mut Graph,
+    inputs: &[Column],
+    row: Option<OnnxValue>,
+    encoder: &TextNetwork,
+) -> OnnxValue {
     let others = Column::before_texts(inputs);
     let [ids, mask] = ["input_ids", "attention_mask"].map(|name| graph.token_input(name));
     let features = encoder.write_onnx(graph, &ids, &mask);
@@ -173,10 +174,7 @@ fn row_with_texts(graph: &mut Graph, inputs: &[Column], encoder: &TextNetwork) -
     let features = graph.op("Round", &[&features]);
     let features = graph.reshape_samples(&features, &[inputs.len() - others.len()]);
     let features = graph.cast(&features, Number::F64);
-    if others.is_empty() {
-        return features;
-    }
-    let row = row_input(graph, others);
+    let Some(row) = row else { return features };
     graph.op_with("Concat", &[&row, &features], [("axis", Attribute::Int(1))])
 }
 
@@ -265,11 +263,8 @@ fn by_views(
     graph.op_with("ReduceMean", &[&each], axes)
 }
 
-/// Adds the named outputs of the file. `scores` rank the classes as the model's `outputs` do.
+/// Adds the outputs of classes or labels. `scores` rank the classes as the model's `outputs` do.
 fn name_outputs(graph: &mut Graph, network: &NetworkSpec, scores: &OnnxValue, outputs: &OnnxValue) {
-    if let Some(scale) = network.target().as_number() {
-        return name_number_outputs(graph, scale, outputs);
-    }
     if let Some(labels) = network.target().as_labels() {
         let are_present = graph.scalar_op("GreaterOrEqual", outputs, labels.threshold());
         let are_present = graph.cast(&are_present, Number::I64);
@@ -283,7 +278,9 @@ fn name_outputs(graph: &mut Graph, network: &NetworkSpec, scores: &OnnxValue, ou
 }
 
 /// Adds the outputs of a number, in double precision, because a number may be far larger than its deviation.
-fn name_number_outputs(graph: &mut Graph, scale: &NumberScale, outputs: &OnnxValue) {
+/// The bounds of a guess are NaN.
+fn name_number_outputs(graph: &mut Graph, scale: &NumberScale, outputs: &OnnxValue, row: &Row<'_>) {
+    let guesses = scale.bound_lines().and_then(|_| row.guesses(graph));
     let outputs = graph.reshape(outputs, &[-1]);
     let outputs = graph.cast(&outputs, Number::F64);
     let bounds = ["low", "high"].into_iter().zip(scale.bound_lines().into_iter().flatten());
@@ -299,6 +296,11 @@ fn name_number_outputs(graph: &mut Graph, scale: &NumberScale, outputs: &OnnxVal
         for (kind, number) in steps {
             let number = graph.doubles(&[number]);
             value = graph.op(kind, &[&value, &number]);
+        }
+        if let Some(guesses) = &guesses
+            && name != "value"
+        {
+            value = graph.op("Add", &[&value, guesses]);
         }
         graph.output(name, &value, Number::F64, &[]);
     }

@@ -17,18 +17,21 @@ use std::{
 use base64::{Engine as _, engine::general_purpose::STANDARD, write::EncoderWriter};
 use serde_json::json;
 
+use crate::{data::Domain, spec::Spec};
+
 /// Bytes of weights, at most: the strings of browsers end near 512 MiB.
 pub(super) const MAX_BYTES: usize = 256 << 20;
 
 const PAGE: &str = include_str!("page.html");
 const ENGINE: [&str; 2] = [include_str!("operators.js"), include_str!("engine.js")];
 /// They become one module, so their top-level names must differ, and an import must fit on one line.
-const SCRIPT: [&str; 8] = [
+const SCRIPT: [&str; 9] = [
     include_str!("raster.js"),
     include_str!("png.js"),
     include_str!("pictures.js"),
     include_str!("resizing.js"),
     include_str!("numbers.js"),
+    include_str!("guesses.js"),
     include_str!("samples.js"),
     include_str!("heading.js"),
     include_str!("page.js"),
@@ -42,6 +45,20 @@ fn title(path: &Path) -> String {
     let stem = path.file_stem().unwrap_or_default().to_string_lossy();
     let is_generic = GENERIC_STEMS.iter().any(|generic| generic.eq_ignore_ascii_case(&stem));
     if is_generic || stem.starts_with('.') { String::new() } else { stem.trim().to_owned() }
+}
+
+/// For each column of the page's form, what tells a guess from an answer.
+pub(crate) fn domain_in_json(spec: &Spec) -> String {
+    let domain = Domain::new(&spec.form.table, &spec.hints());
+    let columns = domain.columns().iter().map(|column| {
+        // JSON has no infinity.
+        let limits = column.limits.map(|ends| ends.map(|end| end.clamp(f64::MIN, f64::MAX)));
+        json!({
+            "knows_blanks": column.knows_blanks || !(column.is_numeric() || column.has_categories()),
+            "limits": limits, "missing": column.missing, "codes": column.codes(),
+        })
+    });
+    json!(Vec::from_iter(columns)).to_string()
 }
 
 /// `path` is where the file will be, and gives the page its title. The classes that `order` names come first.

@@ -24,6 +24,7 @@ addEventListener('unhandledrejection', (event) => {
 const metadata = await call({ model: $('model').textContent });
 const classes = JSON.parse(metadata['ffp2p.classes']);
 const table = JSON.parse(metadata['ffp2p.table'] ?? 'null');
+const domains = JSON.parse(metadata['ffp2p.domain'] ?? '[]');
 drawHeading(classes);
 
 /** Counts the questions, so that a slow answer is never shown for a later question. */
@@ -37,12 +38,13 @@ function begin() {
   return ++asked;
 }
 
-async function ask(name, input) {
+async function ask(name, input, note = '') {
   const own = asked;
   const ranked = (await call({ name, input })).map((share, label) => [classes[label], share]).sort((a, b) => b[1] - a[1]);
   if (own !== asked) return;
   const percent = (share) => `${(100 * share).toFixed(1)} %`;
   $('status').replaceChildren(inClassColour(make('span', { className: 'answer' }, ranked[0][0]), ranked[0][0]), `, ${percent(ranked[0][1])}`);
+  if (note) $('status').append('\n', make('strong', {}, note));
   $('bars').replaceChildren(...ranked.slice(0, 10).map(([label, value]) =>
     inClassColour(make('li', {}, make('span', {}, label), make('progress', { value, ariaHidden: 'true' }), percent(value)), label)));
 }
@@ -101,14 +103,15 @@ const [columns, button] = [[], $('row').lastElementChild];
 $('row').addEventListener('submit', async (event) => {
   event.preventDefault();
   begin();
-  await ask('row', rowInput(columns));
+  const row = columns.map(readColumn);
+  await ask('row', rowInput(row), guessNote(row));
 });
 $(table ? 'row' : 'photos').hidden = false;
 for (const input of table ?? []) {
   const [name, , , category] = input;
   const last = columns.at(-1);
   if (category !== null && last?.name === name) last.inputs.push(input);
-  else columns.push({ name, inputs: [input] });
+  else columns.push({ name, inputs: [input], domain: domains[columns.length] });
 }
 for (const column of columns) {
   const { name, inputs } = column;

@@ -47,9 +47,15 @@ function imageInput(raster, metadata) {
   return { shape: [1, channels, rows, columns], type: BYTE, data: Uint8Array.from(planes.flat()) };
 }
 
-/** The input `row`, from each column's inputs and its field. A list has its categories first, in their order. */
+/** A column's numbers, from its inputs and its field. A list has its categories first, in their order. */
+function readColumn({ name, inputs, field, domain }) {
+  const isNumeric = inputs[0][3] === null;
+  const number = (input) => (domain.missing.includes(field.value.trim()) ? NaN : readNumber(field.value, input));
+  return { name, domain, isNumeric, values: inputs.map((input, at) => (isNumeric ? number(input) : Number(field.selectedIndex === at))) };
+}
+
+/** The input `row`, from the columns that were read. */
 function rowInput(columns) {
-  const values = columns.flatMap(({ inputs, field }) =>
-    inputs.map((input, at) => (input[3] === null ? readNumber(field.value, input) : Number(field.selectedIndex === at))));
+  const values = columns.flatMap((it) => it.values);
   return { shape: [1, values.length], type: DOUBLE, data: Float64Array.from(values) };
 }

@@ -55,7 +55,7 @@ impl Inference {
     /// A row for each sample, or none if no layer was asked for.
     pub(super) fn embeddings(&self, samples: &Images, pool: &Pool) -> Vec<Vec<f32>> {
         let Some(layer) = self.embedded_layer else { return Vec::new() };
-        self.model.embeddings(samples, layer, self.fidelity, pool)
+        self.model.embeddings(samples, layer, pool)
     }
 
     pub(crate) fn model(&self) -> &Model {

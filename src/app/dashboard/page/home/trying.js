@@ -33,10 +33,11 @@ const examplePhotos = new WeakSet();
 // The answer on the screen, and the hash of the model that the page shows.
 let [latest, shownModel] = [null, null];
 
-async function answer(project, body) {
+async function answer(project, body, parameters = {}) {
   const number = ++asked;
-  const { classes, probabilities, note, answer: found } = await post('predict', naming(project), body);
+  const reply = await post('predict', { ...naming(project), ...parameters }, body).catch((error) => number === asked && Promise.reject(error));
   if (!project.isOpen || number !== asked || !project.shown.model) return;
+  const { classes, probabilities, note, answer: found } = reply;
   latest = { probabilities, note, found, photo: project.shown.model.inputs.length === 0 ? body : null };
   drawAnswer(project, classes);
 }
@@ -51,7 +52,7 @@ const bar = ({ name, colour, value }, figure) => coloured(make('li', {}, make('s
 
 function drawAnswer(project, classes) {
   const { probabilities, note, found } = latest;
-  const remark = note ? [' ', hint(plain(note).text)] : [];
+  const remark = note ? [' ', found.guess ? make('span', { className: 'hint warning' }, plain(note).text) : hint(plain(note).text)] : [];
   if (!hasClasses(project.shown.model)) fill('answer', [...labelsOrNumber(found, project.shown), ...remark]);
   if (!probabilities) return;
   const all = inOrder(project, classes).map((it) => ({ ...it, value: probabilities[it.label] }));
@@ -136,14 +137,22 @@ async function toggleCamera(project) {
   }
 }
 
-/** One field for each column. The row goes as CSV, so it is read as `ffp2p predict` reads it. */
+/** One field for each column. */
 function drawFields(project) {
   const { inputs, hash } = project.shown.model;
   if ($('try-row').dataset.model === hash) return;
   $('try-row').dataset.model = hash;
   const fields = inputs.map(({ categories, is_text }) => is_text ? textBox() :
-    categories.length > 0 ? make('select', {}, ...categories.map((it) => new Option(it, it))) : make('input', { type: 'text' }));
+    categories.length > 0 ? make('select', {}, ...categories.filter((it) => it !== '').map((it) => new Option(it, it)), new Option('(unknown)', '')) : make('input', { type: 'text' }));
   $('try-row').replaceChildren(...fields.map((field, at) => make('label', {}, inputs[at].name, field)), make('button', { className: 'primary' }, 'Ask'));
+}
+
+/** Takes the last answer and the last error away, because they are about other values. */
+function forgetRow() {
+  asked++;
+  latest = null;
+  trouble('');
+  for (const id of ['answer', 'bars']) $(id).replaceChildren();
 }
 
 export function drawTrying(project) {
@@ -167,13 +176,12 @@ export function drawTrying(project) {
   if (isTable) drawFields(project);
   $('try-file').onchange = $('try-folder').onchange = $('try-table-file').onchange = ({ target }) => tryPhotos(project, chosen(target));
   $('try-camera').onclick = () => toggleCamera(project);
+  $('try-row').oninput = forgetRow;
   $('try-row').onsubmit = (event) => {
     event.preventDefault();
-    const line = (cells) => cells.map((cell) => `"${cell.replaceAll('"', '""')}"`).join(',');
-    const typed = model.inputs.map((_, at) => $('try-row').elements[at].value.trim() || '?');
-    // In CSV, a text could pass for a comment or for the header.
-    if (hasText) return answer(project, JSON.stringify([Object.fromEntries(model.inputs.map((it, at) => [it.name, typed[at]]))]));
-    answer(project, `${line(model.inputs.map((it) => it.name))}\n${line(typed)}\n`);
+    forgetRow();
+    const fields = $('try-row').querySelectorAll('input, select, textarea');
+    answer(project, JSON.stringify(Object.fromEntries(model.inputs.map(({ name }, at) => [name, fields[at].value.trim()]))), { cells: true });
   };
   const data = ['zip', 'Zip', table ? 'The table' : 'The photos, in a folder for each class'];
   $('take').hidden = !model && !table && classes.every((it) => it.photos.length === 0);

@@ -4,6 +4,7 @@ use std::{cmp::Reverse, collections::BTreeSet};
 
 use super::{
     dialect::account::Tally,
+    domain::Domain,
     inputs::{
         categories::{Categories, yes_or_no},
         moments::Moments,
@@ -12,7 +13,7 @@ use super::{
     sheet::Sheet,
 };
 use crate::{
-    column::{Column, dates::DatePart, words::words_in},
+    column::{Column, dates::DatePart, moment::Moment, words::words_in},
     error::DataError,
     label::vocabulary::{count_filled, is_spreadsheet_error},
     limits::threads,
@@ -25,7 +26,7 @@ use crate::{
 };
 
 /// Characters of a cell that a message quotes.
-const MAX_QUOTED: usize = 40;
+pub(super) const MAX_QUOTED: usize = 40;
 
 /// A number is lost if it lies beyond the range of its inputs by this share of that range.
 const CLIPPED: f64 = 0.05;
@@ -45,6 +46,8 @@ struct EncodedColumn<'a> {
     column: usize,
     inputs: &'a [Column],
     kind: Kind,
+    /// The number that stands for a blank.
+    fill: Option<f64>,
 }
 
 #[derive(Clone)]
@@ -96,7 +99,7 @@ fn number_in(
 impl EncodedColumn<'_> {
     /// Fails if the column has values, and none of them can be read. All rows would be answered without it.
     fn check(&self, sheet: &Sheet, hints: &Hints) -> Result<(), DataError> {
-        let &Self { column, inputs, ref kind } = self;
+        let &Self { column, inputs, ref kind, .. } = self;
         let cell = |row: usize| sheet.text(row, column);
         // Cells such as `<0.1`, `-` and `#DIV/0!` say that a value is not known.
         let filled = (0..sheet.rows()).filter(|row| {
@@ -150,6 +153,7 @@ impl<'a> Encoder<'a> {
         inputs: &'a [Column],
         hints: &Hints,
     ) -> Result<Self, DataError> {
+        let domain = Domain::new(inputs, hints);
         let mut columns = Vec::new();
         for source in Column::by_source(inputs) {
             // All parts of a date are read alike, and finding out how takes a pass over the column.
@@ -176,7 +180,8 @@ impl<'a> Encoder<'a> {
                     }
                     (None, None) => Kind::Numbers(Scale::of(sheet, column, inputs, hints)?),
                 };
-                let encoded = EncodedColumn { column, inputs, kind };
+                let fill = domain.columns()[columns.len()].fill;
+                let encoded = EncodedColumn { column, inputs, kind, fill };
                 encoded.check(sheet, hints)?;
                 columns.push(encoded);
             }
@@ -218,11 +223,11 @@ impl<'a> Encoder<'a> {
         let mut reported = None;
         // The parts of a date follow each other, and share one reading.
         let mut last_date = None;
-        for &EncodedColumn { column, inputs, ref kind } in &self.columns {
+        for &EncodedColumn { column, inputs, ref kind, fill } in &self.columns {
             let (is_read, flaw) = match kind {
                 Kind::Numbers(scale) => {
                     let number = number_in(self.sheet, row, column, inputs, *scale);
-                    Column::push_number(inputs, number, bytes);
+                    Column::push_number(inputs, number.or(fill), bytes);
                     (number.is_some(), "is not a number")
                 }
                 Kind::Date(part, moments) => {
@@ -230,7 +235,11 @@ impl<'a> Encoder<'a> {
                         last_date = Some((column, moments.at(self.sheet, row)));
                     }
                     let moment = last_date.and_then(|(_, moment)| moment);
-                    Column::push_number(inputs, moment.and_then(|moment| part.of(moment)), bytes);
+                    Column::push_number(
+                        inputs,
+                        moment.and_then(|moment| part.of(moment)).or(fill),
+                        bytes,
+                    );
                     (moment.is_some(), "is not a date")
                 }
                 Kind::FreeText => {
@@ -265,24 +274,35 @@ impl<'a> Encoder<'a> {
         }
     }
 
-    /// Describes the numbers of a row that are far from those of the training, each after its column.
-    pub(super) fn outliers(&self, row: usize) -> impl Iterator<Item = (usize, String)> {
-        self.columns.iter().filter_map(move |&EncodedColumn { column, inputs, ref kind }| {
-            let Kind::Numbers(scale) = kind else { return None };
-            let number = number_in(self.sheet, row, column, inputs, *scale)?;
-            let range = Column::exceeded_range(inputs, number)?;
-            let cell = quoted(self.sheet, row, column);
-            let flaw =
-                format!("{cell} is unlike the training rows ({range}), so the answer is a guess");
-            Some((column, flaw))
-        })
+    /// The column of the sheet for the inputs that are `at` this place among [`Column::grouped`].
+    pub(super) fn position(&self, at: usize) -> usize {
+        self.columns[at].column
+    }
+
+    /// The number that a row has for the inputs `at` a place; 0 for a known category or a text; `None` for a blank.
+    pub(super) fn value(&self, row: usize, at: usize) -> Option<f64> {
+        let EncodedColumn { column, inputs, ref kind, .. } = self.columns[at];
+        match kind {
+            Kind::Numbers(scale) => number_in(self.sheet, row, column, inputs, *scale),
+            Kind::Date(part, moments) => part.of(moments.at(self.sheet, row)?),
+            Kind::Categories(known, _) => known.find(self.sheet, row, column).map(|_| 0.0),
+            Kind::Words | Kind::FreeText => {
+                (!self.sheet.text(row, column).is_empty()).then_some(0.0)
+            }
+        }
+    }
+
+    /// The moment of a row, if the inputs `at` a place are a part of a date.
+    pub(super) fn moment(&self, row: usize, at: usize) -> Option<Moment> {
+        let Kind::Date(_, moments) = &self.columns[at].kind else { return None };
+        moments.at(self.sheet, row)
     }
 
     /// Describes the values in these rows that the inputs cannot tell apart, those of the most rows first.
     pub(super) fn lost_values(&self, rows: &[usize]) -> impl Iterator<Item = String> {
         let sheet = self.sheet;
         let mut lost = Vec::new();
-        for &EncodedColumn { column, inputs, ref kind } in &self.columns {
+        for &EncodedColumn { column, inputs, ref kind, .. } in &self.columns {
             let rows = rows.iter().copied();
             lost.push(match kind {
                 Kind::Numbers(scale) => clipped(

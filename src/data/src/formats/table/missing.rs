@@ -18,7 +18,7 @@ pub(super) fn parts(item: &str) -> (Option<&str>, &str) {
 }
 
 /// Numbers are compared by value, because programs write -200 as `-200.0` and `-200,0` too.
-fn value_of(cell: &str) -> Option<f64> {
+pub(super) fn value_of(cell: &str) -> Option<f64> {
     let numeral = Numeral::of(cell)?;
     numeral.value(Mark::Point).or_else(|| numeral.value(Mark::Comma))
 }

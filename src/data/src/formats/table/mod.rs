@@ -5,8 +5,10 @@
 
 mod dialect;
 mod division;
+mod domain;
 mod encoder;
 mod files;
+mod guesses;
 mod identifiers;
 mod inputs;
 mod label_column;
@@ -53,6 +55,7 @@ use crate::{
 pub(crate) use dialect::parsed::{ColumnType, Expected};
 use dialect::parsed::{FITTED, NUMBERS_READ, WHOLE};
 use division::DividedRows;
+pub use domain::{ColumnDomain, Domain};
 use encoder::Encoder;
 use encoder::Flaws;
 pub use files::documents::documents_as_csv;
@@ -428,6 +431,18 @@ impl<'a> Job<'a> {
                 hints,
             )?);
         }
+
+        details.domain = if reading.table.is_empty() || hints.has_inherited_inputs {
+            guesses::record(
+                first,
+                &inputs,
+                train,
+                self.clock,
+                &hints.clone().with_details(&details),
+            )?
+        } else {
+            hints.domain.clone()
+        };
 
         inputs::check_size(
             sheet,

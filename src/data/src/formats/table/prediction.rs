@@ -14,8 +14,10 @@ use super::{
         account::{Omission, Reason},
         parsed::{ColumnType, Expected, MAX_TEXT, Parsed, too_much_text},
     },
+    domain::{Domain, MAX_NOTED},
     encoder::Encoder,
     files::questions,
+    guesses,
     row_note::RowNote,
     sheet::Sheet,
 };
@@ -31,9 +33,6 @@ use crate::{
     images::Images,
     source::hints::Hints,
 };
-
-/// Cells of a row that its note names.
-const MAX_NOTED: usize = 3;
 
 /// The rows that are answered at a time, and their bytes, at most.
 const BLOCK_ROWS: usize = 1000;
@@ -171,6 +170,7 @@ impl<'a> PredictionInput<'a> {
         mut each: impl FnMut(&PredictionBlock<'_>) -> Result<(), E>,
     ) -> Result<(), E> {
         let encoder = Encoder::new(&self.sheet, self.inputs, self.hints)?;
+        let domain = Domain::new(self.inputs, self.hints);
         let size = BLOCK_ROWS.min(BLOCK_BYTES.div_ceil(self.inputs.len()));
         self.sheet.each_block(|sheet| {
             let encoder = encoder.for_block(sheet);
@@ -179,7 +179,8 @@ impl<'a> PredictionInput<'a> {
                 let records = Vec::from_iter(body.by_ref().take(size));
                 let rows = records.iter().flatten().copied();
                 let mut bytes = Vec::new();
-                let notes = rows.clone().map(|row| encode(&encoder, row, &mut bytes)).collect();
+                let notes =
+                    rows.clone().map(|row| encode(&encoder, &domain, row, &mut bytes)).collect();
                 each(&PredictionBlock {
                     table: self,
                     sheet,
@@ -191,6 +192,28 @@ impl<'a> PredictionInput<'a> {
             }
             Ok(())
         })
+    }
+
+    /// Whether the answer for any row is a guess. Finding that none is takes a pass over the table.
+    ///
+    /// # Errors
+    /// If the file cannot be read again.
+    pub fn has_guesses(&self) -> Result<bool, DataError> {
+        let encoder = Encoder::new(&self.sheet, self.inputs, self.hints)?;
+        let domain = Domain::new(self.inputs, self.hints);
+        // `None` ends the pass at the first guess.
+        let outcome = self.sheet.each_block(|sheet| {
+            let encoder = encoder.for_block(sheet);
+            let mut note = RowNote::default();
+            for row in sheet.body().flatten() {
+                guesses::judge(&domain, &encoder, row, &mut note);
+                if note.is_guess() {
+                    return Err(None);
+                }
+            }
+            Ok(())
+        });
+        outcome.map_or_else(|error| error.map_or(Ok(true), Err), |()| Ok(false))
     }
 
     /// The samples and the notes of all rows at once, for a short table.
@@ -304,7 +327,7 @@ fn proves(sheet: &Sheet, mark: Mark) -> bool {
 }
 
 /// Appends the inputs of a row, and returns its note.
-fn encode(encoder: &Encoder<'_>, row: usize, bytes: &mut Vec<u8>) -> RowNote {
+fn encode(encoder: &Encoder<'_>, domain: &Domain<'_>, row: usize, bytes: &mut Vec<u8>) -> RowNote {
     let sheet = encoder.sheet();
     let names = sheet.names();
     let mut note = RowNote::default();
@@ -315,11 +338,7 @@ fn encode(encoder: &Encoder<'_>, row: usize, bytes: &mut Vec<u8>) -> RowNote {
         let flaw = format!("{} and was ignored", odd.in_words(sheet));
         note.add_within(MAX_NOTED, &names[odd.column], flaw);
     });
-    // One outlier is always named, because it makes the answer a guess.
-    let most = MAX_NOTED.max(note.flaws().count() + 1);
-    for (column, flaw) in encoder.outliers(row) {
-        note.add_within(most, &names[column], flaw);
-    }
+    guesses::judge(domain, encoder, row, &mut note);
     note
 }
 

@@ -504,7 +504,13 @@ impl Sheet {
 
     /// The column of this name, or the only one that differs from it in case and punctuation alone.
     pub(super) fn find(&self, name: &str) -> Option<usize> {
-        self.by_name.get(name).copied().or_else(|| *self.by_loose_name.get(&loose_name(name))?)
+        // In a flag's list, a comma would split a name, and a leading dash would begin another flag.
+        let unescaped = || self.by_name.get(&name.replace("%2C", ",").replace("%2D", "-"));
+        self.by_name
+            .get(name)
+            .or_else(unescaped)
+            .copied()
+            .or_else(|| *self.by_loose_name.get(&loose_name(name))?)
     }
 
     /// As [`Sheet::find`], with an error that lists the columns.

@@ -83,8 +83,10 @@ fn blocks_give_the_rows_and_the_split_of_a_table_in_memory() {
         let fitted = read(path, &Reading::default(), TINY);
         assert_eq!((fitted.conventions().label(), fitted.shape().classes), (Some("species"), 301));
         let reading = Reading { table: fitted.table().to_vec(), ..Reading::default() };
-        let [long, whole] =
-            [TINY, Threshold::TRAINING].map(|threshold| read(path, &reading, threshold));
+        let domain = fitted.conventions().details().domain.clone();
+        let hints = Hints { domain, is_detailed: true, ..Hints::default() };
+        let [long, whole] = [TINY, Threshold::TRAINING]
+            .map(|threshold| read_with(&hints, path, &reading, threshold));
         assert_eq!(long.id(), fitted.id());
         assert!(content(&long) == content(&whole), "{:?}\n{:?}", long.found(), whole.found());
     }
