@@ -182,14 +182,14 @@ fn times_that_give_no_order_are_refused() {
     );
 }
 
+/// What is said of the neighbours that have changed the split.
 fn neighbours(text: &str, hints: &Hints) -> Option<String> {
     let data = read(text, hints).unwrap();
-    let mut warnings = data.remarks().iter().filter(|remark| matches!(remark, Remark::Leak { .. }));
-    warnings.find(|remark| remark.to_string().contains("between known rows")).map(Remark::to_string)
+    data.remarks().iter().map(Remark::to_string).find(|remark| remark.starts_with("neighbours in"))
 }
 
 #[test]
-fn neighbours_that_predict_the_target_get_a_warning() {
+fn neighbours_that_predict_the_target_stay_on_one_side() {
     let hints = &with_task(Task::Regression);
     for seed in 0..8 {
         let walk = |day: usize| {
@@ -208,7 +208,7 @@ fn neighbours_that_predict_the_target_get_a_warning() {
                 )
             })
         };
-        assert!(neighbours(&dated(&walk), hints).unwrap().contains("--time-column 'date'"));
+        assert!(neighbours(&dated(&walk), hints).unwrap().contains("`date`"));
         assert_eq!(neighbours(&dated(&walk), &in_time("date")), None);
         assert_eq!(neighbours(&dated(&noise), hints), None);
 

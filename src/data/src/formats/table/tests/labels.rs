@@ -153,7 +153,8 @@ fn only_a_true_split_decides_which_rows_are_trained_on() {
             "left out: it names the split",
         ),
         ("x,label,split", "#.5,@,<train train train test >", 72, "left out: it names the split"),
-        ("x,label,is_valid", "#.5,@,<0 0 0 1>", 90, "numbers"),
+        ("x,label,is_valid", "#.5,@,<0 0 0 1>", 90, "left out: it names the split"),
+        ("x,label,is_valid", "#.5,@,<0 0 1>", 90, "numbers"),
         ("x,team,phase", "#.5,<a b>,<dev testing training>", 90, "the label"),
     ] {
         let data = open(&table(header, pattern)).unwrap();

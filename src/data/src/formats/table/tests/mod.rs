@@ -194,6 +194,8 @@ fn test_csv_is_scaled_like_train_csv() {
     let error = open().unwrap_err().to_string();
     assert!(error.contains("line 2, column `kind`: the class `c` is not in train.csv"), "{error}");
     write("test.csv", "kind,x\nb,two\n");
+    assert!(open().unwrap_err().to_string().contains("column `x`: its cells are like `two`"));
+    write("test.csv", "kind,x\nb,two\na,3\n");
     assert!(open().unwrap().found().unwrap().contains("line 2: `two` in `x` is not a number"));
 }
 

@@ -66,7 +66,7 @@ fn percentages_are_the_same_in_a_workbook_and_in_its_csv() {
     let book = workbook(&[("a", &sheet(&fractions).replace("<c><v>", "<c s=\"3\"><v>"))]);
     let trained = detailed(&book);
     assert_eq!(trained.id(), detailed(&percent).id());
-    assert!(ask(&trained, &fractions, None).unwrap().remarks[0].contains("had percentages"));
+    assert!(ask(&trained, &fractions, None).unwrap_err().contains("had percentages"));
     let earlier = detailed(&fractions);
     let answered = |bytes: &[u8]| ask(&earlier, bytes, None).unwrap().samples.row(2).to_vec();
     assert_eq!(answered(&book), answered(fractions.as_bytes()), "a stored model keeps its answers");
