@@ -56,10 +56,11 @@ fn plant_lies(machines: &Machines, number: usize) {
         let spec = ffp2p::Spec::from_canonical(run[0].as_str().unwrap().as_bytes()).unwrap();
         let forged = Hash::of(b"forged");
         let score = json!({"validation": 1_000_000, "test": 1_000_000, "without_part": vec![1_000_000; 10]});
+        let findings = json!({"scores": {"accuracy": score}, "warnings": [], "notes": []});
         let statement = json!({
             "run": spec.run_id(), "parts": Hash::of(parts.as_bytes()), "machine_name": format!("pc{number}"),
             "first": forged, "checkpoints": forged, "sources": null, "curve": [],
-            "outcome": {"Done": {"model": forged.to_string(), "score": score}},
+            "outcome": {"Done": {"model": forged.to_string(), "score": score, "findings": findings}},
         });
         let statement = statement.to_string();
         json!({"by": machine.id().to_string(), "signature": machine.sign_result(statement.as_bytes()), "statement": statement})
