@@ -11,10 +11,12 @@ use ffp2p_proto::Hash;
 use super::RoomError;
 
 /// Minimum length in characters.
-pub(super) const MIN_CODE: usize = 8;
+const MIN_CODE: usize = 8;
 
 /// Maximum length in bytes.
 pub(crate) const MAX_CODE: usize = 1024;
+
+const WRONG_LENGTH: RoomError = RoomError::Length { least: MIN_CODE, most: MAX_CODE };
 
 /// Crockford's base 32, which lacks the letters that look like digits.
 const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
@@ -45,16 +47,16 @@ impl Code {
     /// Derives the key, which deliberately takes about 20 ms.
     pub(crate) fn new(typed: &str) -> Result<Self, RoomError> {
         if typed.chars().count() < MIN_CODE || typed.len() > MAX_CODE || typed.contains('\n') {
-            return Err(RoomError::Length);
+            return Err(WRONG_LENGTH);
         }
 
         let text =
             as_generated(typed).or_else(|| as_guest(typed)).unwrap_or_else(|| typed.to_owned());
-        let params = Params::new(MEMORY, PASSES, 1, None).map_err(|_| RoomError::Length)?;
+        let params = Params::new(MEMORY, PASSES, 1, None).map_err(|_| WRONG_LENGTH)?;
         let mut key = [0; 32];
         Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
             .hash_password_into(text.as_bytes(), SALT, &mut key)
-            .map_err(|_| RoomError::Length)?;
+            .map_err(|_| WRONG_LENGTH)?;
         Ok(Self { text, key: Hash(key) })
     }
 
@@ -135,7 +137,7 @@ mod tests {
     #[test]
     fn a_secret_of_the_wrong_length_is_rejected() {
         for wrong in ["", "cats", "sevench", "two\nlines", &"x".repeat(MAX_CODE + 1)] {
-            assert!(matches!(Code::new(wrong), Err(RoomError::Length)));
+            assert!(matches!(Code::new(wrong), Err(RoomError::Length { .. })));
         }
     }
 

@@ -4,15 +4,19 @@ use std::io;
 use std::path::PathBuf;
 
 use super::SECRET_VARIABLE;
-use super::code::{MAX_CODE, MIN_CODE};
 
 /// Why a room cannot be entered.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RoomError {
     /// The code is too short or too long.
-    #[error("a code or a secret has {MIN_CODE} to {MAX_CODE} characters, on one line")]
-    Length,
+    #[error("a code or a secret has {least} to {most} characters, on one line")]
+    Length {
+        /// The fewest characters.
+        least: usize,
+        /// The most bytes.
+        most: usize,
+    },
     /// The code is an invitation's.
     #[error(
         "that is an invitation's code, which is not remembered; type it at `ffp2p join --secret`"
