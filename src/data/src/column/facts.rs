@@ -36,7 +36,13 @@ pub(crate) enum Zone {
     Unstated,
     /// Each cell has the local time of its own place.
     Several,
-    /// A zone such as `Europe/Berlin`, or an offset such as `-07`.
+    /// All cells have this many seconds more than UTC. In other months, their place may have had another offset.
+    Offset {
+        seconds: i32,
+        /// A bit for each month that occurred, from the second lowest on.
+        months: u16,
+    },
+    /// A zone such as `Europe/Berlin`.
     #[serde(untagged)]
     Named(String),
 }

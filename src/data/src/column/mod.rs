@@ -203,6 +203,18 @@ impl Column {
         self.mean.is_finite() && self.deviation.is_finite() && self.deviation > 0.0
     }
 
+    /// Whether the inputs of a numeric column were fitted to nothing but 0 and 1.
+    pub(crate) fn are_of_bits(column: &[Self]) -> bool {
+        match column {
+            [low, high] => (low.mean, high.mean) == (0.25, 0.75),
+            // No other numbers from 0 to 1 with this mean vary as much.
+            [only] => {
+                (only.mean * (1.0 - only.mean) - only.deviation * only.deviation).abs() < 1e-3
+            }
+            _ => false,
+        }
+    }
+
     /// Whether the inputs of one column are ramps.
     fn are_ramps(column: &[Self]) -> bool {
         column.len() > 1 && column[0].text.is_none()

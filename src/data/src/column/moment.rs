@@ -73,11 +73,19 @@ impl Moment {
         Some(Self { day: Some(day), time: None })
     }
 
-    /// The day that `20240517` stands for.
+    /// Reads `20240517`, `202405171305` or `20240517130530`.
     pub(crate) fn of_digits(cell: &str) -> Option<Self> {
         let digits = cell.trim_suffix(".0");
-        let date = format!("{}-{}-{}", digits.get(..4)?, digits.get(4..6)?, digits.get(6..)?);
-        Self::parse(&date, false).filter(|_| digits.len() == "20240517".len())
+        if ![8, 12, 14].contains(&digits.len()) || !digits.bytes().all(|byte| byte.is_ascii_digit())
+        {
+            return None;
+        }
+        let mut spelt = digits[..4].to_owned();
+        for (start, mark) in (4..digits.len()).step_by(2).zip("-- ::".chars()) {
+            spelt.push(mark);
+            spelt.push_str(&digits[start..start + 2]);
+        }
+        Self::parse(&spelt, false)
     }
 
     /// So many seconds after 1970 began in UTC.
@@ -106,6 +114,11 @@ impl Moment {
 
     pub(crate) fn has_day(self) -> bool {
         self.day.is_some()
+    }
+
+    /// Its month as a bit; all bits if it has none.
+    pub(crate) fn month_bit(self) -> u16 {
+        self.day.map_or(u16::MAX, |day| 1 << day.month)
     }
 
     pub(crate) fn has_time(self) -> bool {

@@ -151,7 +151,7 @@ impl Collector {
         Ok(())
     }
 
-    /// Warnings about the targets of `column`, which has this form. Fails if a number is probably a code.
+    /// Warnings about the targets of `column`, which has this form. Fails if they may be unknown ones.
     pub(crate) fn doubts(
         &self,
         form: &TargetForm,
@@ -171,7 +171,13 @@ impl Collector {
         if !reading.test_only {
             let starts = [&0].into_iter().chain(&self.ends);
             let sizes = Vec::from_iter(starts.zip(&self.ends).map(|(start, end)| end - start));
-            doubts.extend(unlabelled_run(&sizes, column));
+            // A list or a 0 says that there is no label. An empty cell may be one that nobody has filled in.
+            let is_open = matches!(form, TargetForm::Joined(joining) if joining.is_guessed)
+                && hints.declared.missing.is_empty();
+            match unlabelled_run(&sizes, column) {
+                Some(run) if is_open && !hints.tests_model() => return Err(run),
+                run => doubts.extend(run.filter(|_| hints.declared.missing.is_empty())),
+            }
             if let TargetForm::Joined(joining) = form {
                 let are_single = self.names.len() > 1 && sizes.iter().all(|size| *size <= 1);
                 let odd = odd_label(self.names.keys(), joining.is_guessed);

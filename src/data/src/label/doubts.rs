@@ -74,8 +74,11 @@ impl Spike {
             let digits = value.to_string().replace('.', "");
             let is_nines =
                 digits.len() > 1 && digits[..digits.len() - 1].bytes().all(|digit| digit == b'9');
+            // Counts that change only little from value to value are those of an ordinary tail.
+            let is_tail =
+                samples * 2 <= nearest.len() * 3 && nearest.len() * 2 <= others[0].len() * 3;
             let is_likely_code = if value < 0.0 {
-                is_far || samples * SAMPLES_PER_CODE >= all
+                is_far || (samples * SAMPLES_PER_CODE >= all && !is_tail)
             } else {
                 value > nearest[0] && value > 0.0 && (is_nines || is_remote)
             };
@@ -105,7 +108,7 @@ impl Spike {
     }
 }
 
-/// Warns of a long run of samples without labels, which nobody may have looked at. `sizes` count each sample's labels.
+/// Tells of a long run of samples without labels, which nobody may have looked at. `sizes` count each sample's labels.
 pub(super) fn unlabelled_run(sizes: &[usize], column: &str) -> Option<String> {
     let run = sizes.split(|size| *size > 0).map(<[_]>::len).max()?;
     let others = sizes.iter().filter(|size| **size == 0).count() - run;
@@ -113,8 +116,8 @@ pub(super) fn unlabelled_run(sizes: &[usize], column: &str) -> Option<String> {
     let column = shown(column);
     (run * 10 > sizes.len() && run as f64 * libm::log(chance) < -SURPRISE).then(|| {
         format!(
-            "{} in a row have no label, and are learnt as having none (if they are still to be labelled, write NA \
-             there, or give --missing '{column}=')",
+            "{} in a row have no label; if they are still to be labelled, give --missing '{column}=', and if they \
+             have none, --missing '{column}=NA'",
             counted(run, "sample")
         )
     })

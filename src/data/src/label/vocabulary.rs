@@ -21,6 +21,9 @@ const SUBJECTS: &str = "patient subject participant person proband paciente user
                         individual speaker writer session recording video clip burst specimen \
                         sample animal donor student player device group";
 
+const TEXT_HEADERS: &str = "text texts message body content comment comments review description subject title \
+    headline summary question query sentence utterance tweet note notes feedback nachricht betreff beschreibung texto texte";
+
 const TOTALS: &str = "total totals grandtotal subtotal sum average mean summe gesamt mittelwert \
                       totale итого 合计 合計";
 
@@ -63,6 +66,11 @@ pub(crate) fn is_subject(name: &str) -> bool {
     let name = loose_name(name);
     let endings = IDS.split(' ').chain(["", "name", "code", "number"]);
     endings.filter_map(|ending| name.strip_suffix(ending)).any(|stem| has_word(SUBJECTS, stem))
+}
+
+/// Whether this is a name such as `comment` or `review text`.
+pub(crate) fn announces_text(name: &str) -> bool {
+    words(name).last().is_some_and(|word| has_word(TEXT_HEADERS, word))
 }
 
 pub(crate) fn is_total(cell: &str) -> bool {

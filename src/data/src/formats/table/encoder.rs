@@ -22,7 +22,7 @@ use crate::{
         remark::{Remark, others},
     },
     summary::{counted, listed_names},
-    text::shown,
+    text::{folded, has_word, shown},
 };
 
 /// Characters of a cell that a message quotes.
@@ -30,6 +30,9 @@ pub(super) const MAX_QUOTED: usize = 40;
 
 /// A number is lost if it lies beyond the range of its inputs by this share of that range.
 const CLIPPED: f64 = 0.05;
+
+/// Words that stand for a number or a date that nobody knows.
+const UNKNOWNS: &str = "unknown missing unk nil nd n.d. n.a. tbd pending unbekannt";
 
 /// So many filled cells may all be of new categories by chance.
 const FEW_CELLS: usize = 4;
@@ -92,8 +95,8 @@ fn number_in(
     if let Some(number) = sheet.extended_number(row, column) {
         return Some(scale.apply(number));
     }
-    let is_share = |input: &Column| (0.0..=1.0).contains(&input.mean) && input.deviation <= 0.5;
-    yes_or_no(sheet.cell(row, column)).filter(|_| inputs.iter().all(is_share)).map(f64::from)
+    // Among other numbers, `T` may stand for a trace.
+    Column::are_of_bits(inputs).then(|| yes_or_no(sheet.cell(row, column)))?.map(f64::from)
 }
 
 impl EncodedColumn<'_> {
@@ -107,6 +110,7 @@ impl EncodedColumn<'_> {
             cell.contains(char::is_alphanumeric)
                 && !cell.starts_with(['<', '>', '≤', '≥'])
                 && !is_spreadsheet_error(cell)
+                && !has_word(UNKNOWNS, &folded(cell))
         });
         let Some(first) = filled.clone().next() else { return Ok(()) };
 
@@ -200,9 +204,14 @@ impl<'a> Encoder<'a> {
 
     /// Remarks on columns that are spelt in another way than in training.
     pub(super) fn remarks(&self) -> impl Iterator<Item = String> {
-        self.columns.iter().filter_map(|EncodedColumn { column, kind, .. }| {
-            let Kind::Numbers(scale) = kind else { return None };
-            scale.remark(&self.sheet.names()[*column])
+        let sources = self.columns.chunk_by(|one, other| one.column == other.column);
+        sources.filter_map(|own| {
+            let name = &self.sheet.names()[own[0].column];
+            match &own[0].kind {
+                Kind::Numbers(scale) => scale.remark(name),
+                Kind::Date(_, moments) => moments.remark(name),
+                Kind::Categories(..) | Kind::Words | Kind::FreeText => None,
+            }
         })
     }
 

@@ -106,7 +106,7 @@ impl Subject {
 
 /// What keeps rows together.
 pub(super) struct Grouping {
-    /// The column that names the group of each row. It is no input.
+    /// The column that names the group of each row, unless it is an input too.
     pub(super) column: Option<usize>,
     /// The groups that are held out whole.
     pub(super) subject: Option<Subject>,
@@ -125,7 +125,7 @@ impl Grouping {
             *at != label
                 && !table.unused.contains_key(at)
                 && !inputs.contains(at)
-                && !sheet.is_numeric(*at)
+                && !sheet.is_named_numeric(*at)
         });
         let candidates: Vec<_> =
             others.filter_map(|column| Some((groups(sheet, column, label)?, column))).collect();
@@ -165,7 +165,13 @@ impl Grouping {
             }
             _ => None,
         };
-        Ok(Self { column, subject: column.filter(|_| is_used).map(Subject::Column), remark })
+        let subject = column.filter(|_| is_used).map(Subject::Column);
+        let is_named = hints.group_by.as_ref().is_some_and(|named| *named != GroupBy::None);
+        Ok(Self {
+            column: column.filter(|column| is_named || !sheet.is_numeric(*column)),
+            subject,
+            remark,
+        })
     }
 }
 

@@ -256,11 +256,21 @@ impl<'a> Candidates<'a> {
         }));
         let is_open = self.settled.is_none() && !self.is_for_model && lacking.len() > 1;
         let may_be_labels = self.hints.named_task().is_none_or(|task| task == Task::Multilabel);
+        if is_open && let Some(&last) = self.free.last().filter(|last| !lacking.contains(last)) {
+            if holds_classes(self.sheet, last) {
+                let names =
+                    Vec::from_iter(lacking.iter().map(|at| self.sheet.names()[*at].clone()));
+                let reason = format!(
+                    "it may be the label, but so may {}, which the test table lacks; name what is learnt with --target, \
+                     and --ignore the other columns that new rows lack",
+                    listed_names(&names)
+                );
+                return Err(self.sheet.error_at(None, Some(last), reason));
+            }
+            self.free.retain(|column| lacking.contains(column));
+        }
         if is_open && may_be_labels && lacking.iter().all(|column| cells.is_label_flag(*column)) {
             return Ok(self.with_flags(lacking));
-        }
-        if is_open && self.free.last().is_some_and(|last| !lacking.contains(last)) {
-            self.free.retain(|column| lacking.contains(column));
         }
 
         let mut choice = self.choose()?;

@@ -171,6 +171,38 @@ struct Encoded {
     texts: Texts,
 }
 
+/// The hints with the task of these tables and the order of their rows, and the groups that stay together.
+fn settle_split(
+    tables: &Tables,
+    hints: &Hints,
+    remarks: &mut Vec<Remark>,
+) -> Result<(Hints, Grouping), DataError> {
+    let Tables { first, form, .. } = tables;
+    let mut hints =
+        form.as_ref().map_or_else(|| hints.clone(), |form| hints.with_task(form.task()));
+
+    // Other files than those of a model's training may lack its column of times.
+    let lacking = hints.declared.clock().filter(|name| first.sheet.find(name).is_none());
+    if let Some(name) = lacking.filter(|_| !hints.classes.is_empty()) {
+        let text = format!("there is no column `{}` to order the rows in time", shown(name));
+        remarks.extend(hints.has_inherited_inputs.then_some(Remark::Other(text)));
+        hints.declared.time_column = None;
+    }
+
+    // A model has recorded what its training found. Federated machines have to agree without comparing their files.
+    let is_settled =
+        hints.declared.time_column.is_some() || hints.tests_model() || hints.is_federated;
+    let mut grouping = Grouping::of(first, &hints)?;
+    if !is_settled
+        && !tables.has_own_split()
+        && let Some(remark) = neighbours::separate(first, &grouping, &mut hints)
+    {
+        remarks.push(remark);
+        grouping = Grouping::of(first, &hints)?;
+    }
+    Ok((hints, grouping))
+}
+
 fn into_set(
     tables: &Tables,
     reading: &Reading,
@@ -179,26 +211,8 @@ fn into_set(
     watch: &mut TryWatch<'_>,
 ) -> Result<Data, Refusal> {
     let Tables { first, test, form, .. } = tables;
-    let mut hints =
-        form.as_ref().map_or_else(|| hints.clone(), |form| hints.with_task(form.task()));
-    if hints.tests_model() {
-        // Other files than the training's may lack its column of times.
-        hints.declared.time_column.take_if(|name| first.sheet.find(name).is_none());
-    }
     let mut remarks = [&tables.label_remarks[..], &tables.remarks].concat();
-    let mut grouping = Grouping::of(first, &hints)?;
-    // A model has recorded what its training found. Federated machines have to agree without comparing their files.
-    let is_open =
-        hints.declared.time_column.is_none() && !hints.tests_model() && !hints.is_federated;
-    if is_open
-        && !tables.has_own_split()
-        && let Some(remark) = neighbours::separate(first, &grouping, &mut hints)
-    {
-        remarks.push(remark);
-        grouping = Grouping::of(first, &hints)?;
-    }
-
-    let hints = &hints;
+    let (ref hints, grouping) = settle_split(tables, hints, &mut remarks)?;
     let text_columns =
         &inputs::text_columns::choose(first, grouping.column, &reading.table, hints, &mut remarks)?;
     let compared_texts = &inputs::text_columns::compared(first, text_columns, hints);
@@ -420,7 +434,14 @@ impl<'a> Job<'a> {
             unused.retain(|column, _| !first.is_target(*column));
             remarks.extend(others(inputs::roles::left_out(sheet, &unused)));
             remarks.extend(inputs::target_leakage::remark(first, &inputs, train, hints));
-            remarks.extend(others(inputs::spelling::record(tables, &inputs, hints, &mut details)));
+            let test = tables.test.as_ref().map(|test| &test.sheet);
+            remarks.extend(others(inputs::spelling::record(
+                sheet,
+                test,
+                &inputs,
+                hints,
+                &mut details,
+            )));
         } else if hints.has_inherited_inputs {
             remarks.extend(inputs::target_leakage::remark(first, &inputs, train, hints));
             remarks.extend(inputs::roles::ignored_by_model(

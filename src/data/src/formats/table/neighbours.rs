@@ -2,13 +2,15 @@
 //!
 //! Rule: if it tells more than the inputs do, a random split would test between known rows, so there is none.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+};
 
 use super::{
     identifiers::{Grouping, NEIGHBOURS, is_named_id, is_row_id},
-    inputs::moments::unix_unit,
     rows::LabelledRows,
-    time::Clock,
+    time::{Clock, unix_unit},
 };
 use crate::{
     label::collector::SampleTarget,
@@ -40,6 +42,10 @@ const NEAR: f64 = 0.6;
 const WANDERING: f64 = 0.75;
 const FAR_ROWS: usize = 8;
 
+/// In a random walk, doubling the distance makes the miss 1.4 times as large. It stays the same for noise, and becomes four
+/// times as large for a curve. These are the factors from 1 row to 2, and from 2 to [`FAR_ROWS`].
+const WALK_FACTORS: [RangeInclusive<f64>; 2] = [1.15..=2.0, 1.3..=3.5];
+
 /// Pairs of random rows that have to differ, so that a rare class proves nothing by chance.
 const MIN_DIFFERENT: usize = 30;
 
@@ -49,6 +55,9 @@ const STEPS_PER_TURN: usize = 50;
 /// Last words in the names of numbers that may tell the time.
 const TIME_NAMES: &str =
     "t ts time timestamp date datetime year month week day period epoch unix at";
+
+/// Words in the names of dates that describe a person, and do not say when a row arose.
+const BIRTH_NAMES: &str = "birth birthday birthdate born dob geburtsdatum naissance nacimiento";
 
 /// A column predicts the target if so many ranges of it explain this share of the target's variance. That share over the
 /// rest, times the rows, is about 7 by chance, and exceeds this bound in one table of 100,000.
@@ -68,13 +77,20 @@ pub(super) fn separate(
     }
 
     let targets = Targets::new(table, table.groups(grouping.subject));
-    let inputs = (0..sheet.names().len()).filter(|column| !table.is_target(*column));
-    let clocks = Vec::from_iter(inputs.map(|column| Clock::new(table, column, hints)));
+    let others = (0..sheet.names().len()).filter(|column| !table.is_target(*column));
+    let clocks = Vec::from_iter(others.map(|column| Clock::new(table, column, hints)));
     let mut time = targets.time(&clocks);
 
+    let is_input = |clock: &&Clock| {
+        let column = clock.column;
+        !is_row_id(sheet, column)
+            && !table.unused.contains_key(&column)
+            && hints.ignored.iter().all(|name| sheet.find(name) != Some(column))
+    };
+    let inputs = Vec::from_iter(clocks.iter().filter(is_input).take(MAX_REASONS));
     let may_regroup = grouping.subject.is_none() && hints.group_by.is_none();
     if time.is_none() && may_regroup {
-        if targets.follows(&targets.in_file, &clocks) && sheet.find(NEIGHBOURS).is_none() {
+        if targets.follows(&targets.in_file, &inputs) && sheet.find(NEIGHBOURS).is_none() {
             hints.group_by = Some(GroupBy::Column(NEIGHBOURS.to_owned()));
             let text =
                 "neighbours in the file have nearly the same target (--group-by none ignores that)";
@@ -84,7 +100,7 @@ pub(super) fn separate(
         let mut ids =
             clocks.iter().filter(|clock| is_named_id(sheet, clock.column)).take(MAX_ORDERS);
         time = ids
-            .find(|id| targets.by_time(id).is_some_and(|order| targets.follows(&order, &clocks)));
+            .find(|id| targets.by_time(id).is_some_and(|order| targets.follows(&order, &inputs)));
     }
 
     let name = &sheet.names()[time?.column];
@@ -146,41 +162,50 @@ impl<'a> Targets<'a> {
     /// The column of times by which neighbours have nearly the same target.
     fn time<'c>(&self, clocks: &'c [Clock]) -> Option<&'c Clock> {
         let sheet = &self.table.sheet;
-        let has_time_name = |column: usize| {
-            words(&sheet.names()[column]).last().is_some_and(|word| has_word(TIME_NAMES, word))
-        };
-        let (dates, others): (Vec<&Clock>, Vec<&Clock>) =
+        let name = |clock: &Clock| words(&sheet.names()[clock.column]);
+        let (mut dates, others): (Vec<&Clock>, Vec<&Clock>) =
             clocks.iter().partition(|clock| clock.has_dates());
+        dates.retain(|clock| {
+            clock.has_days(sheet) && !name(clock).iter().any(|word| has_word(BIRTH_NAMES, word))
+        });
+        let is_named =
+            |clock: &Clock| name(clock).last().is_some_and(|word| has_word(TIME_NAMES, word));
         let numbers = others.iter().copied().filter(|clock| {
-            has_time_name(clock.column) || unix_unit(sheet, clock.column).is_some()
+            is_named(clock) || self.is_in_order(clock) || unix_unit(sheet, clock.column).is_some()
         });
 
         // A table may hold several series, such as one for each shop.
-        let some = &self.at_random[..self.at_random.len().min(SOME_ROWS)];
-        let names_series = |column: &usize| {
-            let names = BTreeSet::from_iter(some.iter().map(|row| sheet.cell(*row, *column)));
-            (2..=some.len() / MIN_SERIES).contains(&names.len())
-        };
-        let series = others.iter().map(|other| other.column).filter(names_series).take(MAX_ORDERS);
+        let series =
+            others.iter().map(|other| other.column).filter(|column| self.has_few_values(*column));
+        let series = Vec::from_iter(series.take(MAX_ORDERS));
 
-        dates
-            .into_iter()
-            .filter(|clock| clock.has_days(sheet))
-            .chain(numbers)
-            .take(MAX_ORDERS)
-            .find(|clock| {
-                let Some(in_time) = self.by_time(clock) else { return false };
-                let series = series.clone().filter(|column| *column != clock.column);
-                [None].into_iter().chain(series.map(Some)).any(|column| {
-                    let [in_time, at_random] = [&in_time, &self.at_random].map(|order| {
-                        let mut order = order.clone();
-                        order.sort_by_key(|row| column.map(|column| sheet.cell(*row, column)));
-                        order
-                    });
-                    self.is_nearer(&in_time, &at_random)
-                        && (clock.has_dates() || self.wanders(&in_time, clock))
-                })
+        dates.into_iter().chain(numbers).take(MAX_ORDERS).find(|clock| {
+            let Some(in_time) = self.by_time(clock) else { return false };
+            let series = series.iter().filter(|column| **column != clock.column);
+            [None].into_iter().chain(series.map(Some)).any(|column| {
+                let [in_time, at_random] = [&in_time, &self.at_random].map(|order| {
+                    let mut order = order.clone();
+                    order.sort_by_key(|row| column.map(|column| sheet.cell(*row, *column)));
+                    order
+                });
+                self.is_nearer(&in_time, &at_random)
+                    && (clock.has_dates() || self.runs_with(&in_time, clock, is_named(clock)))
             })
+        })
+    }
+
+    /// Whether a column repeats its values, as the names of series or categories do.
+    fn has_few_values(&self, column: usize) -> bool {
+        let some = &self.at_random[..self.at_random.len().min(SOME_ROWS)];
+        let names = BTreeSet::from_iter(some.iter().map(|row| self.table.sheet.cell(*row, column)));
+        (2..=some.len() / MIN_SERIES).contains(&names.len())
+    }
+
+    /// Whether the file is sorted by a column's numbers, which hardly repeat.
+    fn is_in_order(&self, clock: &Clock) -> bool {
+        let numbers = self.in_file.iter().map(|row| self.table.sheet.number(*row, clock.column));
+        (numbers.clone().is_sorted() || numbers.rev().is_sorted())
+            && !self.has_few_values(clock.column)
     }
 
     /// The rows in the order of a clock, if it can tell the time of each.
@@ -209,27 +234,35 @@ impl<'a> Targets<'a> {
         order
     }
 
-    /// Whether this order tells the target, and not because the table was sorted by that or by an input.
-    fn follows(&self, order: &[usize], columns: &[Clock]) -> bool {
-        let inputs = columns.iter().filter(|it| !is_row_id(&self.table.sheet, it.column));
+    /// Whether this order tells the target, and not because the table was sorted by that or by one of the `inputs`.
+    fn follows(&self, order: &[usize], inputs: &[&Clock]) -> bool {
+        let is_reason = |input: &&Clock| {
+            let column = input.column;
+            // Names such as `r001`, and dates, sort as the rows do, and explain nothing.
+            let is_learnt = self.has_few_values(column)
+                || order.iter().any(|row| self.table.sheet.number(*row, column).is_some());
+            is_learnt && self.mean_step(order).0 >= NEAR * self.mean_step(&self.sorted_by(column)).0
+        };
         self.is_nearer(order, &self.at_random)
             && !self.are_sorted(order)
-            && inputs.take(MAX_REASONS).all(|it| {
-                self.mean_step(order).0 < NEAR * self.mean_step(&self.sorted_by(it.column)).0
-            })
+            && !inputs.iter().any(is_reason)
     }
 
-    /// Whether the target is more than a smooth function of a clock's numbers, with noise. A dose is such a function.
-    fn wanders(&self, order: &[usize], clock: &Clock) -> bool {
+    /// Whether the numbers of a clock are times for the target, rather than a measurement that it follows, such as a dose.
+    fn runs_with(&self, order: &[usize], clock: &Clock, is_named: bool) -> bool {
+        let sheet = &self.table.sheet;
         if self.kinds > 0 {
-            return !self.are_sorted(order);
+            let looks_like_time = is_named || unix_unit(sheet, clock.column).is_some();
+            return looks_like_time && self.is_in_order(clock) && !self.are_sorted(order);
         }
 
-        let misses = [1, FAR_ROWS].map(|distance| {
+        let time = |row: usize| clock.read(sheet, row).unwrap_or(0.0);
+        let advances = order.windows(2).filter(|pair| time(pair[0]) < time(pair[1])).count();
+        // How far each number is from the line between its neighbours at a distance.
+        let [next, second, far] = [1, 2, FAR_ROWS].map(|distance| {
             let each = order.windows(2 * distance + 1).map(|rows| {
                 let rows = [rows[0], rows[distance], rows[2 * distance]];
-                let [start, now, end] =
-                    rows.map(|row| clock.read(&self.table.sheet, row).unwrap_or(0.0));
+                let [start, now, end] = rows.map(time);
                 let [before, own, after] = rows.map(|row| self.values[row]);
                 let share =
                     if start < now && now < end { (now - start) / (end - start) } else { 0.5 };
@@ -237,9 +270,12 @@ impl<'a> Targets<'a> {
             });
             each.sum::<f64>() / order.len().saturating_sub(2 * distance) as f64
         });
+
         // Without any noise, the misses are rounding errors.
-        let is_exact = misses[1] < 1e-6 * self.mean_step(&self.at_random).0;
-        misses[0] < WANDERING * misses[1] && !is_exact
+        let is_exact = far < 1e-6 * self.mean_step(&self.at_random).0;
+        let is_walk =
+            WALK_FACTORS[0].contains(&(second / next)) && WALK_FACTORS[1].contains(&(far / second));
+        advances * 2 > order.len() && !is_exact && (is_walk || (is_named && next < WANDERING * far))
     }
 
     fn is_nearer(&self, order: &[usize], at_random: &[usize]) -> bool {

@@ -3,17 +3,11 @@
 use super::dialect::parsed::{Expected, Parsed};
 use crate::{column::Column, limits::MAX_PIXELS, summary::counted};
 
-/// In so many rows, an empty last column comes from a separator at the end of each line.
-const MANY_ROWS: usize = 10;
-
-/// The numbers of columns that a table may have, the likeliest first.
-pub(super) fn widths(table: &Parsed) -> impl Iterator<Item = usize> + Clone {
+/// The number of a table's columns, without empty ones at the end. Those may come from a separator that ends each line.
+pub(super) fn filled_width(table: &Parsed) -> usize {
     let is_filled =
         |column| table.samples.iter().any(|row| !table.records.cell(*row, column).is_empty());
-    let filled =
-        (0..table.header.len()).rfind(|column| is_filled(*column)).map_or(0, |last| last + 1);
-    let most = if table.samples.len() < MANY_ROWS { table.header.len() } else { filled };
-    (filled..=most).rev().chain([table.header.len()])
+    (0..table.header.len()).rfind(|column| is_filled(*column)).map_or(0, |last| last + 1)
 }
 
 /// The names that the model has for the table's columns, in their order. Empty if each keeps its number.
@@ -31,29 +25,29 @@ pub(super) fn names(
         return Ok(Vec::new());
     }
 
+    let widths = filled_width(table)..=table.header.len();
     let only_inputs =
         Vec::from_iter(Column::by_source(inputs).map(|own| Column::source(own).to_owned()));
-    let only_inputs = in_order(only_inputs);
     let Some((all, targets)) = &expected.layout else {
-        let is_complete = widths(table).any(|width| width == only_inputs.len());
-        return Ok(if is_complete { only_inputs } else { Vec::new() });
+        return Ok(if widths.contains(&only_inputs.len()) { only_inputs } else { Vec::new() });
     };
 
     // The width comes from a model's file.
     let all = MAX_PIXELS.min(*all);
     let numbers = (1..=all).map(|number| number.to_string());
     let without_target = Vec::from_iter(numbers.clone().filter(|name| !targets.contains(name)));
-    let layouts = [numbers.collect(), without_target, only_inputs];
-    let found = widths(table).find_map(|width| layouts.iter().find(|names| names.len() == width));
-    found.cloned().ok_or_else(|| refusal(table, all))
-}
+    // Inputs of free text come last in a model, wherever their columns stood.
+    let mut only_inputs = only_inputs;
+    only_inputs.sort_by_key(|name| name.parse::<usize>().ok());
 
-/// Inputs of free text come last in a model, wherever their columns stood.
-fn in_order(mut names: Vec<String>) -> Vec<String> {
-    if names.iter().all(|name| name.parse::<usize>().is_ok()) {
-        names.sort_by_key(|name| name.parse::<usize>().ok());
+    let mut layouts = vec![numbers.collect(), without_target, only_inputs];
+    layouts.retain(|names| widths.contains(&names.len()));
+    let widest = layouts.first().ok_or_else(|| refusal(table, all))?;
+    if layouts.iter().any(|other| other[..*widths.start()] != widest[..*widths.start()]) {
+        return Err("it has no header, and its last column is empty, so it is not clear whether it has the target; \
+                    write NA there, or remove the separator at the end of each line".to_owned());
     }
-    names
+    Ok(layouts.swap_remove(0))
 }
 
 fn refusal(table: &Parsed, all: usize) -> String {

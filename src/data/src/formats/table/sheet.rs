@@ -170,7 +170,7 @@ impl Sheet {
 
     /// The number of its columns, if it has no header.
     pub(super) fn width_without_header(&self) -> Option<usize> {
-        if self.header().is_some() { None } else { positions::widths(&self.parsed).next() }
+        self.header().is_none().then(|| positions::filled_width(&self.parsed))
     }
 
     pub(super) fn declared_type(&self, column: usize) -> Option<ColumnType> {

@@ -12,6 +12,20 @@ use crate::{
 /// Cells that show whether a column holds dates.
 const MAX_DATES: usize = 2000;
 
+/// Smaller numbers would be seconds of the first days of 1970. They rather count days, from one of several starts.
+const MIN_UNIX: f64 = 1e8;
+
+/// Unix time is in seconds, or in thousandths, millionths or billionths of one.
+const UNIX_UNITS: [f64; 4] = [1.0, 1e3, 1e6, 1e9];
+
+/// The coarsest unit in which a column's numbers are Unix times of a plausible year.
+pub(super) fn unix_unit(sheet: &Sheet, column: usize) -> Option<f64> {
+    let numbers = (0..sheet.rows()).filter_map(|row| sheet.number(row, column));
+    let largest = numbers.max_by(|one, other| one.abs().total_cmp(&other.abs()))?;
+    let mut units = UNIX_UNITS.into_iter();
+    units.find(|unit| largest.abs() >= MIN_UNIX && Moment::of_unix(largest / unit).is_some())
+}
+
 /// A column of dates or numbers that orders the rows.
 #[derive(Clone, Copy)]
 pub(super) struct Clock {
@@ -83,7 +97,7 @@ impl Clock {
         time.ok_or_else(|| {
             let reason = format!(
                 "`{:.40}` is no time like the others; --time-column needs numbers, or dates such as 2024-05-17 (--missing \
-                 names a value that is unknown)",
+                 names a value that is unknown, and `--time-column none` holds rows out at random)",
                 shown(cell)
             );
             sheet.error_at(Some(row), Some(self.column), reason)

@@ -72,7 +72,8 @@ fn merged(counts: HashMap<&str, usize>) -> Vec<(&str, usize)> {
 #[derive(Clone)]
 pub(in crate::formats::table) struct Categories {
     exact: HashMap<String, usize>,
-    alike: HashMap<String, usize>,
+    /// `None` where a new spelling could mean several.
+    alike: HashMap<String, Option<usize>>,
     by_number: HashMap<u64, usize>,
     /// Those for no and for yes.
     by_flag: [Option<usize>; 2],
@@ -83,7 +84,10 @@ impl Categories {
         // In reverse, so that the first of equal keys wins.
         let texts = inputs.iter().enumerate().rev();
         let texts = texts.map(|(at, input)| (input.text.as_deref().unwrap_or_default(), at));
-        let alike = HashMap::from_iter(texts.clone().map(|(text, at)| (likeness(text), at)));
+        let mut alike = HashMap::new();
+        for (text, at) in texts.clone().filter(|(text, _)| text.is_empty() || !is_missing(text)) {
+            alike.entry(likeness(text)).and_modify(|only| *only = None).or_insert(Some(at));
+        }
 
         // Among 0, 1 and 2, a 1 does not say yes.
         let are_flags =
@@ -97,7 +101,7 @@ impl Categories {
             exact: texts.clone().map(|(text, at)| (text.to_owned(), at)).collect(),
             by_number: texts.filter_map(|(text, at)| Some((key(text.parse().ok()?), at))).collect(),
             // A form leaves a box that is not ticked empty.
-            by_flag: [no.or(yes.and(alike.get("").copied())), yes],
+            by_flag: [no.or(yes.and(alike.get("").copied().flatten())), yes],
             alike,
         }
     }
@@ -110,7 +114,7 @@ impl Categories {
         column: usize,
     ) -> Option<usize> {
         let cell = sheet.cell(row, column);
-        let spelt = self.exact.get(cell).or_else(|| self.alike.get(&likeness(cell)));
+        let spelt = self.exact.get(cell).or_else(|| self.alike.get(&likeness(cell))?.as_ref());
         let found = spelt.or_else(|| self.by_number.get(&key(sheet.number(row, column)?)));
         found.copied().or_else(|| self.by_flag[usize::from(yes_or_no(cell)?)])
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::{
     column::dates::DatePart,
-    label::vocabulary::{count_filled, is_id},
+    label::vocabulary::{announces_text, count_filled, is_id},
     text::{has_word, is_unspaced, words},
 };
 
@@ -30,8 +30,6 @@ const MIN_SENTENCES: usize = 12;
 const MAX_FIXED: usize = 256;
 const FIXED_ROWS: usize = 4;
 
-const TEXT_HEADERS: &str = "text texts message body content comment comments review description subject title \
-    headline summary question query sentence utterance tweet note notes feedback nachricht betreff beschreibung texto texte";
 const OTHER_HEADERS: &str = "name names firstname lastname fullname surname username author authors customer company \
     address street city location path filepath file filename folder url link useragent agent adresse nombre nom 姓名 地址";
 
@@ -86,14 +84,6 @@ pub(in crate::formats::table) fn recurs<'a>(cells: impl Iterator<Item = &'a str>
         && fixed.iter().sum::<usize>() * 10 >= counts.values().sum::<usize>() * 9
 }
 
-fn ends_in(name: &str, list: &str) -> bool {
-    words(name).last().is_some_and(|word| has_word(list, word))
-}
-
-pub(in crate::formats::table) fn announces_text(name: &str) -> bool {
-    ends_in(name, TEXT_HEADERS)
-}
-
 /// What the cells of a column are like, if they have several words.
 pub(super) struct Wording {
     pub(super) mean: f64,
@@ -132,7 +122,7 @@ impl Wording {
 
     pub(super) fn is_text(&self, name: &str) -> bool {
         let Self { mean, is_varied, distinct, are_phrases } = *self;
-        if is_id(name) || ends_in(name, OTHER_HEADERS) {
+        if is_id(name) || words(name).last().is_some_and(|word| has_word(OTHER_HEADERS, word)) {
             mean >= PROSE_WORDS && are_phrases && is_varied
         } else if mean >= SENTENCE_WORDS || (announces_text(name) && are_phrases) {
             is_varied || distinct >= MIN_SENTENCES

@@ -160,7 +160,7 @@ fn check_numbers(table: &LabelledRows, column: usize, hints: &Hints) -> Result<(
     {
         format!(
             "it counts the rows, and also predicts the target; if the table was sorted and then numbered, give \
-             --ignore '{name}', and if it is a measurement, --numeric '{name}'"
+             --ignore '{name}', if it is a measurement, --numeric '{name}', and if it is the time, --time-column '{name}'"
         )
     } else {
         return Ok(());

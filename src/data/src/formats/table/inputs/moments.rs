@@ -2,17 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use jiff::{
-    fmt::temporal::DateTimeParser,
-    tz::{Offset, TimeZone, TimeZoneDatabase},
-};
+use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
 
 use super::spelling::date_order;
 use crate::{
     column::{Column, dates::DatePart, facts::Zone, moment::Moment},
     error::DataError,
-    formats::table::sheet::Sheet,
+    formats::table::{sheet::Sheet, time::unix_unit},
     source::hints::Hints,
+    text::shown,
 };
 
 /// Many zones explain the offsets of one year. These are tried first, because most people with summer time live there.
@@ -25,11 +23,10 @@ const MAX_OFFSETS: usize = 3;
 /// So many rows from several places are not all in UTC by chance.
 const MIN_IN_UTC: usize = 5;
 
-/// Smaller numbers would be seconds of the first days of 1970. They rather count days, from one of several starts.
-const MIN_UNIX: f64 = 1e8;
-
-/// Unix time is in seconds, or in thousandths, millionths or billionths of one.
-const UNIX_UNITS: [f64; 4] = [1.0, 1e3, 1e6, 1e9];
+const NOT_LOCAL: &str = "its times are in UTC, but the model has learnt local times, and does not know their zone; write \
+                         them as the training table did";
+const SUMMER_TIME: &str = "its offset is an hour from that of the training, which may be summer time or another place; \
+                           leave the offset out for local times, or write the times in UTC";
 
 /// How the cells of one column become moments.
 #[derive(Clone)]
@@ -62,51 +59,63 @@ impl Moments {
         let moments = Self { column, notation, zone: zone.and_then(open), unix_unit };
 
         let mut parts = Column::grouped(inputs).filter_map(Column::date_part);
-        if parts.any(|(_, part)| part.is_hour())
-            && zone.is_some_and(|zone| moments.lacks_local_time(sheet, zone))
-        {
-            let reason = "its times are in UTC, but the model has learnt local times, and does not know their zone; \
-                          write them as the training table did";
-            return Err(sheet.error_at(None, Some(column), reason.to_owned()));
+        let reads_hour = parts.any(|(_, part)| part.is_hour());
+        match zone.filter(|_| reads_hour).and_then(|zone| moments.doubt(sheet, zone)) {
+            Some(reason) => Err(sheet.error_at(None, Some(column), reason.to_owned())),
+            None => Ok(moments),
         }
-        Ok(moments)
     }
 
-    /// Whether the cells are in UTC, and cannot be converted to the clocks of the training.
-    fn lacks_local_time(&self, sheet: &Sheet, trained: &Zone) -> bool {
+    /// Why the cells cannot be converted to the clocks of the training.
+    fn doubt(&self, sheet: &Sheet, trained: &Zone) -> Option<&'static str> {
+        let mut all = (0..sheet.rows()).filter_map(|row| self.as_written(sheet, row));
         let least = match trained {
-            Zone::Named(_) => return false,
+            Zone::Named(_) => return None,
+            Zone::Offset { seconds, months } => {
+                let may_be_summer_time = |moment: Moment| {
+                    let offset = moment.offset().filter(|offset| *offset != Offset::UTC);
+                    moment.month_bit() & months == 0
+                        && offset.is_some_and(|it| (it.seconds() - seconds).abs() == 3600)
+                };
+                return all.any(may_be_summer_time).then_some(SUMMER_TIME);
+            }
             // pandas counts a time without a zone as if it were in UTC.
-            Zone::Unstated if self.unix_unit.is_some() => return false,
+            Zone::Unstated if self.unix_unit.is_some() => return None,
             Zone::Unstated => 1,
             Zone::Several => MIN_IN_UTC,
         };
-        let mut all = (0..sheet.rows()).filter_map(|row| self.at(sheet, row));
-        all.clone().all(|moment| moment.offset() == Some(Offset::UTC))
-            && all.nth(least - 1).is_some()
+        let are_in_utc = all.clone().all(|moment| moment.offset() == Some(Offset::UTC));
+        (are_in_utc && all.nth(least - 1).is_some()).then_some(NOT_LOCAL)
+    }
+
+    fn as_written(&self, sheet: &Sheet, row: usize) -> Option<Moment> {
+        let cell = sheet.cell(row, self.column);
+        let spelt = self.notation.parse(cell).or_else(|| Moment::of_digits(cell));
+        spelt.or_else(|| Moment::of_unix(sheet.number(row, self.column)? / self.unix_unit?))
     }
 
     pub(in crate::formats::table) fn at(&self, sheet: &Sheet, row: usize) -> Option<Moment> {
-        let cell = sheet.cell(row, self.column);
-        let moment = self.notation.parse(cell).or_else(|| match self.unix_unit {
-            Some(unit) => Moment::of_unix(sheet.number(row, self.column)? / unit),
-            None => Moment::of_digits(cell),
-        })?;
+        let moment = self.as_written(sheet, row)?;
         Some(self.zone.as_ref().map_or(moment, |zone| moment.in_zone(zone)))
+    }
+
+    /// Says so if Unix times are read without a zone to convert them to.
+    pub(in crate::formats::table) fn remark(&self, column: &str) -> Option<String> {
+        (self.unix_unit.is_some() && self.zone.is_none()).then(|| {
+            format!(
+                "the numbers in `{}` are read as times, on a clock that shows UTC",
+                shown(column)
+            )
+        })
     }
 }
 
-/// The coarsest unit in which a column's numbers are Unix times of a plausible year.
-pub(in crate::formats::table) fn unix_unit(sheet: &Sheet, column: usize) -> Option<f64> {
-    let numbers = (0..sheet.rows()).filter_map(|row| sheet.number(row, column));
-    let largest = numbers.max_by(|one, other| one.abs().total_cmp(&other.abs()))?;
-    let mut units = UNIX_UNITS.into_iter();
-    units.find(|unit| largest.abs() >= MIN_UNIX && Moment::of_unix(largest / unit).is_some())
-}
-
 fn open(zone: &Zone) -> Option<TimeZone> {
-    let Zone::Named(name) = zone else { return None };
-    DateTimeParser::new().parse_time_zone_with(&TimeZoneDatabase::bundled(), name).ok()
+    match zone {
+        Zone::Named(name) => TimeZoneDatabase::bundled().get(name).ok(),
+        Zone::Offset { seconds, .. } => Offset::from_seconds(*seconds).ok().map(TimeZone::fixed),
+        Zone::Unstated | Zone::Several => None,
+    }
 }
 
 fn zone_of(sheet: &Sheet, column: usize, notation: DatePart) -> Option<Zone> {
@@ -122,15 +131,16 @@ fn zone_of(sheet: &Sheet, column: usize, notation: DatePart) -> Option<Zone> {
 
     // Some rows may come from a source that gives UTC.
     let local = zoned.iter().copied().filter(|moment| moment.offset() != Some(Offset::UTC));
-    let name = explaining(&zoned).or_else(|| explaining(&Vec::from_iter(local)));
-    Some(name.map_or(Zone::Several, Zone::Named))
+    let zone = explaining(&zoned).or_else(|| explaining(&Vec::from_iter(local)));
+    Some(zone.unwrap_or(Zone::Several))
 }
 
-/// The name of a zone that has the offsets of all these moments.
-fn explaining(moments: &[Moment]) -> Option<String> {
+/// A zone that has the offsets of all these moments.
+fn explaining(moments: &[Moment]) -> Option<Zone> {
     let offsets = BTreeSet::from_iter(moments.iter().filter_map(|moment| moment.offset()));
     if let [only] = Vec::from_iter(&offsets)[..] {
-        return Some(only.to_string());
+        let months = moments.iter().fold(0, |all, moment| all | moment.month_bit());
+        return Some(Zone::Offset { seconds: only.seconds(), months });
     }
     if offsets.len() > MAX_OFFSETS {
         return None;
@@ -139,11 +149,13 @@ fn explaining(moments: &[Moment]) -> Option<String> {
     let database = TimeZoneDatabase::bundled();
     let all = BTreeSet::from_iter(database.available().map(|name| name.to_string()));
     let mut names = LARGE_ZONES.split(' ').map(str::to_owned).chain(all);
-    names.find(|name| {
-        database.get(name).is_ok_and(|zone| {
-            moments
-                .iter()
-                .all(|it| it.instant().is_none_or(|at| Some(zone.to_offset(at)) == it.offset()))
+    names
+        .find(|name| {
+            database.get(name).is_ok_and(|zone| {
+                moments
+                    .iter()
+                    .all(|it| it.instant().is_none_or(|at| Some(zone.to_offset(at)) == it.offset()))
+            })
         })
-    })
+        .map(Zone::Named)
 }

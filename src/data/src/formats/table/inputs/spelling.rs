@@ -10,7 +10,7 @@ use crate::{
     },
     conventions::Details,
     error::DataError,
-    formats::table::{files::Tables, rows::LabelledRows, sheet::Sheet},
+    formats::table::sheet::Sheet,
     source::{choices::DateOrder, hints::Hints},
     text::shown,
 };
@@ -27,12 +27,12 @@ fn date_evidence(sheet: &Sheet, column: usize) -> OrderEvidence<'_> {
 
 /// Notes in `details` how the training table spells its inputs, and returns remarks on guesses.
 pub(in crate::formats::table) fn record(
-    tables: &Tables,
+    sheet: &Sheet,
+    test: Option<&Sheet>,
     inputs: &[Column],
     hints: &Hints,
     details: &mut Details,
 ) -> Vec<String> {
-    let sheet = &tables.first.sheet;
     details.columns.width = sheet.width_without_header();
 
     let mut remarks = Vec::new();
@@ -42,7 +42,10 @@ pub(in crate::formats::table) fn record(
         if source[0].text.is_none() && sheet.has_percent_signs(column) {
             details.percentages.push(name.to_owned());
         }
-        if source[0].text.is_some() && !source[0].reads_text() && is_closed(tables, source) {
+        if source[0].text.is_some()
+            && !source[0].reads_text()
+            && [Some(sheet), test].into_iter().flatten().all(|sheet| is_closed(sheet, source))
+        {
             details.columns.closed.insert(name.to_owned());
         }
         let Some((_, part)) = Column::grouped(source).next().and_then(Column::date_part) else {
@@ -67,15 +70,13 @@ pub(in crate::formats::table) fn record(
     remarks
 }
 
-/// Whether nearly all filled cells of a column are among these categories, also in a test table.
-fn is_closed(tables: &Tables, inputs: &[Column]) -> bool {
+/// Whether nearly all filled cells of a column are among these categories.
+fn is_closed(sheet: &Sheet, inputs: &[Column]) -> bool {
+    let Some(column) = sheet.find(Column::source(inputs)) else { return false };
     let known = Categories::of(inputs);
-    tables.all().all(|LabelledRows { sheet, .. }| {
-        let Some(column) = sheet.find(Column::source(inputs)) else { return false };
-        let filled = (0..sheet.rows()).filter(|row| !sheet.text(*row, column).is_empty());
-        let unknown = filled.clone().filter(|row| known.find(sheet, *row, column).is_none());
-        unknown.count() * ROWS_PER_UNKNOWN <= filled.count()
-    })
+    let filled = (0..sheet.rows()).filter(|row| !sheet.text(*row, column).is_empty());
+    let unknown = filled.clone().filter(|row| known.find(sheet, *row, column).is_none());
+    unknown.count() * ROWS_PER_UNKNOWN <= filled.count()
 }
 
 /// No country writes the month first with dots, as in `03.04.2024`.

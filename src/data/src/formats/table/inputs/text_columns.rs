@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use super::{
     MAX_TEXT_BYTES,
-    free_text::{Wording, announces_text, recurs},
+    free_text::{Wording, recurs},
 };
 use crate::{
     column::{Column, MAX_NAME_BYTES, MAX_TEXT_COLUMNS},
     error::DataError,
     formats::table::rows::LabelledRows,
-    label::columns::agreement,
+    label::{columns::agreement, vocabulary::announces_text},
     source::{
         choices::GroupBy,
         hints::{Hints, TextColumns},

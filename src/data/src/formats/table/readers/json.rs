@@ -23,10 +23,9 @@ use crate::{
         ColumnType, Expected, MAX_ROWS, Parsed, REPORTED_ROWS, SPLIT, WHOLE, refused, refused_at,
         too_many_columns,
     },
-    formats::table::inputs::free_text::announces_text,
     label::{
         targets::Task,
-        vocabulary::{label_rank, may_name_label},
+        vocabulary::{announces_text, label_rank, may_name_label},
     },
     limits::MAX_PIXELS,
     summary::{counted, listed_names},

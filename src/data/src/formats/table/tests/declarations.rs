@@ -109,6 +109,8 @@ fn a_likely_code_is_refused_with_the_flag_for_each_answer() {
     for (usual, odd) in [("#.5", "0"), ("#.5", "407"), ("-#", "-#")] {
         assert_eq!(warnings(&read(&prices(usual, odd), hints).unwrap()), "", "{odd}");
     }
+    let tail = table("x,change", |at| format!("{},{}", x(at), (scattered(at) % 15) as i32 - 1));
+    assert!(read(&tail, hints).is_ok());
     says(&prices("#", "#"), &missing(Task::Regression, "cost=0"), "refused .. no column `cost`");
 }
 
@@ -190,13 +192,17 @@ fn odd_labels_get_a_warning_and_a_separator_cures_them() {
 }
 
 #[test]
-fn an_unlabelled_tail_gets_a_warning() {
+fn an_unlabelled_tail_is_refused_with_the_flag_for_each_answer() {
     let hints = &with_task(Task::Multilabel);
     let unfinished = labelled(|at, own| if at < 80 { own.join(";") } else { String::new() });
-    let warning = warnings(&read(&unfinished, hints).unwrap());
-    assert!(
-        warning.contains("120 samples in a row") && warning.contains("--missing 'extras='"),
-        "{warning}"
+    says(
+        &unfinished,
+        hints,
+        "refused .. 120 samples in a row .. --missing 'extras=' .. 'extras=NA'",
+    );
+    assert_eq!(
+        read(&unfinished, &missing(Task::Multilabel, "extras=NA")).unwrap().sample_count(),
+        200
     );
     assert_eq!(
         read(&unfinished, &missing(Task::Multilabel, "extras=")).unwrap().sample_count(),

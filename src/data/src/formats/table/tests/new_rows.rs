@@ -135,6 +135,8 @@ fn a_column_that_cannot_be_read_is_refused_by_its_name() {
         (&["3", "4.5", "9"], &["True"]),
         (&["2024-05-17", "2023-01-02"], &["45429"]),
         (&["2024-05-17 08:00", "2024-05-18 19:00"], &["2024-05-17T08:00:00Z"]),
+        (&["0.1", "0.5", "0.8"], &["T"]),
+        (&["2024-01-10T08:00+01:00", "2024-01-11T19:00+01:00"], &["2024-07-01T09:00+02:00"]),
         (&["10%", "35%", "80%"], &["0.1", "0.35"]),
         (&["M", "F"], &["male", "female", "male", "male", "female"]),
     ] {
@@ -144,7 +146,8 @@ fn a_column_that_cannot_be_read_is_refused_by_its_name() {
 
     let (numbers, towns) = (with_cells(&["3", "4.5", "9"]), with_cells(&["Bonn", "Graz"]));
     assert!(
-        ask_cells(&numbers, &["<2", "-", ""]).is_ok() && ask_cells(&numbers, &["3", "low"]).is_ok()
+        ask_cells(&numbers, &["<2", "-", "", "unknown"]).is_ok()
+            && ask_cells(&numbers, &["3", "low"]).is_ok()
     );
     assert!(
         ask_cells(&towns, &["Linz"; 9]).is_ok() && ask_cells(&towns, &["Linz", "Bern"]).is_ok()
@@ -161,13 +164,25 @@ fn columns_without_a_header_keep_their_places() {
 
     let expected = new(|row| format!("fern,{row}"));
     assert!(expected.is_ok());
-    for write in [
-        |row| row,
-        |row| format!(",{row}"),
-        |row| row + ",",
-        |row: String| row.trim_suffix(",0").to_owned(),
-    ] {
+    for write in
+        [|row| row, |row| format!(",{row}"), |row: String| row.trim_suffix(",0").to_owned()]
+    {
         assert_eq!(new(write), expected);
     }
+    assert!(new(|row| row + ",").unwrap_err().contains("its last column is empty"));
     assert!(new(|row| format!("1,2,{row}")).unwrap_err().contains("5 columns and no header"));
+}
+
+#[test]
+fn a_new_spelling_of_two_categories_is_neither() {
+    let genes = with_cells(&["Bb", "bb", "cc"]);
+    assert_eq!(ask_cells(&genes, &["BB"]), ask_cells(&genes, &["dd"]));
+}
+
+#[test]
+fn digits_and_unix_times_are_dates() {
+    let data = with_cells(&["2024-01-10 08:00", "2024-03-11 19:30"]);
+    for cell in ["202401100800", "20240110080000", "1704873600"] {
+        assert_eq!(ask_cells(&data, &[cell]), ask_cells(&data, &["2024-01-10 08:00"]), "{cell}");
+    }
 }

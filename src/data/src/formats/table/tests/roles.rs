@@ -98,6 +98,47 @@ fn a_series_is_tested_on_its_latest_rows() {
 }
 
 #[test]
+fn a_walk_along_any_rising_numbers_is_a_series() {
+    let data =
+        read_plain(&table("seconds,x,level", |at| format!("{},{},{}", 5 * at, x(at), level(at))));
+    assert!(data.remarks().contains(&Remark::HeldOutLatest("seconds".to_owned())));
+    let named =
+        read_plain(&table("name,x,level", |at| format!("r{at:03},{},{}", x(at), level(at))));
+    assert!(!is_at_random(&named));
+}
+
+#[test]
+fn a_measurement_that_looks_like_a_time_is_none() {
+    let class = |at: usize| ["low", "high"][usize::from(noise(at) + 0.2 * noise(at + 200) > 0.6)];
+    let tables = [
+        table("revenue,kind", |at| format!("{},{}", 1e9 + 1e9 * noise(at), class(at))),
+        table("response_time,kind", |at| format!("{},{}", noise(at), class(at))),
+        table("month,x,sales", |at| {
+            format!("{},{},{}", at * 5 % 12, x(at), (at * 5 % 12) as f64 + noise(at))
+        }),
+        table("birth_date,premium", |at| {
+            format!("{}-01-01,{}", 1950 + at * 7 % 50, (at * 7 % 50) as f64 + noise(at))
+        }),
+        table("dose,growth", |at| {
+            format!("{},{}", 5 * at, (at as f64 / 20.0).sin() + 0.02 * noise(at))
+        }),
+    ];
+    for text in tables {
+        assert!(is_at_random(&read_plain(&text)), "{text:.30}");
+    }
+}
+
+#[test]
+fn numbered_patients_stay_together_when_all_numbers_are_inputs() {
+    let text =
+        table("patient_id,x,kind", |at| format!("{},{},{}", at % 40, x(at), ["a", "b"][at % 2]));
+    let data =
+        read(&text, &declaring(|hints| hints.declared.numeric = vec!["*".to_owned()])).unwrap();
+    assert_eq!((sources(&data), data.shape().test % 5), (vec!["patient_id", "x"], 0));
+    assert!(data.found().unwrap().contains("held out as a group"));
+}
+
+#[test]
 fn a_series_without_times_is_tested_on_blocks() {
     let data = read_plain(&table("x,level", |at| format!("{},{}", x(at), level(at))));
     assert_eq!(data.conventions().details().group_by, Some("neighbours".to_owned().into()));
@@ -151,6 +192,17 @@ fn what_the_test_table_lacks_is_learnt_or_left_out() {
         format!("{},{},{},{}", x(at), at % 9, at % 7, noise(at))
     }));
     assert_eq!((sources(&parts), parts.conventions().label()), (vec!["x", "z"], Some("count")));
+}
+
+#[test]
+fn a_labelled_test_table_that_lacks_inputs_does_not_change_the_label() {
+    let train = table("x,checked,seen,kind", |at| {
+        format!("{},{},{},{}", x(at), at % 2, at % 3 % 2, at % 5)
+    });
+    let test = table("x,kind", |at| format!("{},{}", x(at), at % 5));
+    let files = [("train.csv", &*train), ("test.csv", &test)];
+    let refusal = read_files(&files, &Reading::default(), &Hints::default()).unwrap_err();
+    assert!(refusal.contains("`kind`") && refusal.contains("--target"), "{refusal}");
 }
 
 #[test]
