@@ -92,6 +92,14 @@ impl Column {
         Some(Self { name: name.to_owned(), mean, deviation, text })
     }
 
+    /// An input for numbers from 0 on that clips none of them, however rare the largest is. `usual` is the range of zeros.
+    pub(crate) fn of_range(name: &str, numbers: &[f64], usual: f64) -> Option<Self> {
+        let most = numbers.iter().copied().fold(0.0, f64::max);
+        let mean = numbers.iter().sum::<f64>() / numbers.len() as f64;
+        let (mean, deviation) = short(mean, if most > 0.0 { most } else { usual } / CLIP)?;
+        Some(Self { name: name.to_owned(), mean, deviation, text: None })
+    }
+
     /// An input that is 0 for other rows, however rare its category is.
     pub(crate) fn indicator(name: &str, text: &str) -> Self {
         Self {

@@ -8,6 +8,7 @@ use crate::{
     file_type::{self, TABLE, ZIP, has_ending, is_tar, unpacked_start},
     formats::{
         folder::{embedded::Shards, listing::ListedFile, walk::all_files},
+        mnist,
         parquet::{ParquetFile, is_parquet, is_parquet_file},
         table::{Expected, Sheet, TableFile},
         tree::{FileTree, directory::PREVIEW_PHOTOS},
@@ -64,6 +65,15 @@ pub(crate) fn holds_arrays(path: &Path) -> bool {
     let files = first_files(path);
     !files.is_empty()
         && files.iter().all(|file| file.name.ends_with(b".npy") && !file.name.contains(&b'/'))
+}
+
+/// Whether this has the files of a set such as MNIST, or is one of them. The reader asks to unpack a zip of them.
+pub(crate) fn holds_mnist(path: &Path) -> bool {
+    if mnist::files::is_set(path) {
+        return true;
+    }
+    file_type::of_file(path).is == ZIP
+        && first_files(path).iter().any(|file| mnist::files::is_part(Path::new(&*file.path())))
 }
 
 /// None unless it is a folder or an archive that can be listed. Its reader then says why.

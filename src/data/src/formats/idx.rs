@@ -12,13 +12,39 @@ use crate::limits::{self, MAX_SAMPLES};
 pub(crate) struct Layout {
     /// The name of the content in messages.
     noun: &'static str,
-    /// The lengths of one item along each of its axes; empty for single bytes.
+    /// The lengths of one item along each of its axes; empty for single numbers.
     item: &'static [u32],
+    /// The bytes of a number: 1, or 4 for big-endian integers.
+    width: usize,
 }
 
-pub(crate) const IMAGES: Layout = Layout { noun: "pixels", item: &[28, 28] };
+impl Layout {
+    fn item_bytes(&self) -> usize {
+        self.item.iter().product::<u32>() as usize * self.width
+    }
 
-pub(crate) const LABELS: Layout = Layout { noun: "labels", item: &[] };
+    fn header_bytes(&self) -> usize {
+        8 + 4 * self.item.len()
+    }
+
+    /// Where an item begins in the unpacked file.
+    pub(crate) fn offset_of(&self, item: usize) -> u64 {
+        (self.header_bytes() + item * self.item_bytes()) as u64
+    }
+
+    /// The first number of each item.
+    pub(crate) fn first_numbers(&self, body: &[u8]) -> Vec<usize> {
+        let items = body.chunks_exact(self.item_bytes());
+        items.map(|item| big_endian(&item[..self.width]) as usize).collect()
+    }
+}
+
+pub(crate) const IMAGES: Layout = Layout { noun: "pixels", item: &[28, 28], width: 1 };
+
+pub(crate) const LABELS: Layout = Layout { noun: "labels", item: &[], width: 1 };
+
+/// QMNIST's labels: the class, then the writer and other facts.
+pub(crate) const EXTENDED_LABELS: Layout = Layout { noun: "labels", item: &[8], width: 4 };
 
 /// A file's content, checked against its layout.
 #[derive(Debug)]
@@ -44,8 +70,7 @@ struct Opened<R> {
 fn open<R: BufRead>(input: R, length: u64, layout: &Layout) -> Result<Opened<R>, Mismatch> {
     let mut input = MaybeGzip::new(input)
         .map_err(|error| Mismatch::at(0, "a readable file", format!("\"{error}\"")))?;
-    let rank = 1 + layout.item.len();
-    let header = read_exactly(&mut input, 0, 4 + 4 * rank as u64, "IDX header")?;
+    let header = read_exactly(&mut input, 0, layout.header_bytes() as u64, "IDX header")?;
     let total = check_header(&header, layout)?;
     if input.is_packed() && total > limits::max_unpacked(length) {
         return Err(Mismatch::beyond(limits::unpacks_too_far(length)));
@@ -67,7 +92,7 @@ pub(crate) fn read(input: impl BufRead, length: u64, layout: &Layout) -> Result<
 
 /// Checks magic bytes and lengths; gives the number of content bytes.
 fn check_header(header: &[u8], layout: &Layout) -> Result<u64, Mismatch> {
-    let magic = [0, 0, 8, 1 + layout.item.len() as u8];
+    let magic = [0, 0, if layout.width == 1 { 0x08 } else { 0x0c }, 1 + layout.item.len() as u8];
     if header[..4] != magic {
         let expected = format!("the magic bytes {} of {}", hex(&magic), layout.noun);
         return Err(Mismatch::at(0, expected, hex(&header[..4])));
@@ -76,23 +101,26 @@ fn check_header(header: &[u8], layout: &Layout) -> Result<u64, Mismatch> {
     for (axis, &length) in layout.item.iter().enumerate() {
         let at = 8 + 4 * axis;
         if number(header, at) != length {
-            let expected = format!("a side of {length} pixels");
+            let expected = format!("a side of {length} {}", layout.noun);
             return Err(Mismatch::at(at as u64, expected, number(header, at).to_string()));
         }
     }
 
-    let size: u64 = layout.item.iter().map(|&length| u64::from(length)).product();
+    let size = layout.item_bytes();
     let count = number(header, 4);
     if count == 0 {
         return Err(Mismatch::at(4, format!("a count from 1 to {MAX_SAMPLES}"), count));
     }
-    limits::check_split(count as usize, size as usize, "samples", "use a part of the set")
+    limits::check_split(count as usize, size, "samples", "use a part of the set")
         .map_err(Mismatch::beyond)?;
-    Ok(u64::from(count) * size)
+    Ok(u64::from(count) * size as u64)
 }
 
 fn number(header: &[u8], at: usize) -> u32 {
-    let bytes = &header[at..at + 4];
+    big_endian(&header[at..at + 4])
+}
+
+fn big_endian(bytes: &[u8]) -> u32 {
     bytes.iter().fold(0_u32, |sum, &byte| sum << 8 | u32::from(byte))
 }
 

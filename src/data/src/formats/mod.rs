@@ -6,7 +6,7 @@ pub(crate) mod folder;
 pub(crate) mod gunzip;
 mod idx;
 mod input;
-mod mnist;
+pub(crate) mod mnist;
 mod npz;
 mod numeral;
 pub(crate) mod parquet;
@@ -98,7 +98,7 @@ impl Source {
                 }
                 Ok(Data::generated(*train, if trains_on_all { 0 } else { *test }, *seed))
             }
-            Self::Mnist { dir } => mnist::open(dir),
+            Self::Mnist { dir } => mnist::open(dir, hints),
             Self::Cifar10 { dir } => cifar10::open(dir),
             Self::Folder { path } => folder::read(path, reading, hints, workspace, watch),
             Self::Npz { file } => npz::open(file, reading),

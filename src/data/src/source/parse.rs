@@ -7,7 +7,7 @@ use std::{
 
 use super::{FORMATS, MOST_DIGITS, Source};
 use crate::{
-    contents::{holds_arrays, holds_documents, holds_table},
+    contents::{holds_arrays, holds_documents, holds_mnist, holds_table},
     digits::VERSION,
     error::DataError,
     file_type::{GZIP, TAR, ZIP, has_ending, of_file},
@@ -122,18 +122,12 @@ fn parse_digits(text: &str, min_test: u32) -> Option<Source> {
     })
 }
 
-const MNIST_FILES: &[&str] = &[
-    "train-images-idx3-ubyte",
-    "train-images.idx3-ubyte",
-    "train-images-idx3-ubyte.gz",
-    "train-images.idx3-ubyte.gz",
-];
 const CIFAR_FILES: &[&str] = &["data_batch_1.bin", "data_batch_1", "cifar-10-batches-bin"];
 
 /// A folder or an archive that no other format claims is assumed to hold images.
 pub(super) fn detect(path: &Path) -> Option<Source> {
     let path = path.to_owned();
-    if MNIST_FILES.iter().any(|name| path.join(name).exists()) {
+    if holds_mnist(&path) {
         Some(Source::Mnist { dir: path })
     } else if CIFAR_FILES.iter().any(|name| path.join(name).exists()) {
         Some(Source::Cifar10 { dir: path })

@@ -30,22 +30,14 @@ type ArrayMismatch = (&'static str, Mismatch);
 
 const ARRAYS: [[&str; 2]; 2] = [["x_train", "y_train"], ["x_test", "y_test"]];
 
+/// What `numpy.savez` calls an array without a name.
+const UNNAMED: &str = "arr_0";
+
 pub(crate) fn open(file: &Path, reading: &Reading) -> Result<Data, DataError> {
-    expect_type(file, &[file_type::ZIP])?;
-    let refused = |reason| DataError::Npz { file: file.to_owned(), reason };
-    let (input, length) = open_file(file)?;
-    let mut archive = zip_archive::open(input).map_err(|error| {
-        if limits::is_exceeded(&error) {
-            unreadable(file)(error)
-        } else {
-            refused(format!("it is no .npz ({error})"))
-        }
-    })?;
-    let in_file = |(name, Mismatch { expected, found, limit, .. }): ArrayMismatch| match limit {
-        Some(limit) => unreadable(file)(limit),
-        None => refused(format!("{name}: expected {expected}, found {found}")),
-    };
-    let total = unpacked_size(&mut archive).map_err(refused)?;
+    let (mut archive, length) = open_archive(file)?;
+    let in_file = |mismatch| in_file(file, mismatch);
+    let total =
+        unpacked_size(&mut archive, &ARRAYS.concat()).map_err(|reason| refused(file, reason))?;
 
     // No array is read before all are known to be within the limits.
     for name in ARRAYS.concat() {
@@ -59,10 +51,62 @@ pub(crate) fn open(file: &Path, reading: &Reading) -> Result<Data, DataError> {
     set(&mut archive, reading).map_err(in_file)
 }
 
-/// The bytes of the four arrays. Fails if one is missing.
-fn unpacked_size(archive: &mut Archive) -> Result<u64, String> {
+fn refused(file: &Path, reason: String) -> DataError {
+    DataError::Npz { file: file.to_owned(), reason }
+}
+
+fn in_file(
+    file: &Path,
+    (name, Mismatch { expected, found, limit, .. }): ArrayMismatch,
+) -> DataError {
+    match limit {
+        Some(limit) => unreadable(file)(limit),
+        None => refused(file, format!("{name}: expected {expected}, found {found}")),
+    }
+}
+
+/// The archive, and the length of its file.
+fn open_archive(file: &Path) -> Result<(Archive, u64), DataError> {
+    expect_type(file, &[file_type::ZIP])?;
+    let (input, length) = open_file(file)?;
+    match zip_archive::open(input) {
+        Ok(archive) => Ok((archive, length)),
+        Err(error) if limits::is_exceeded(&error) => Err(unreadable(file)(error)),
+        Err(error) => Err(refused(file, format!("it is no .npz ({error})"))),
+    }
+}
+
+/// A file with one unnamed array, as KMNIST has four.
+fn open_unnamed(file: &Path) -> Result<Archive, DataError> {
+    let (mut archive, length) = open_archive(file)?;
+    let size = unpacked_size(&mut archive, &[UNNAMED]).map_err(|reason| refused(file, reason))?;
+    if size > limits::max_unpacked(length) {
+        return Err(unreadable(file)(limits::unpacks_too_far(length)));
+    }
+    Ok(archive)
+}
+
+/// The images in a file of one array, which must have this shape.
+pub(super) fn only_images(file: &Path, wanted: Dims) -> Result<Images, DataError> {
+    let mismatch = match array(&mut open_unnamed(file)?, UNNAMED).and_then(images) {
+        Ok((dims, images)) if dims == wanted => return Ok(images),
+        Ok((dims, _)) => Mismatch::new(format!("images of {wanted}"), dims),
+        Err(mismatch) => mismatch,
+    };
+    Err(in_file(file, (UNNAMED, mismatch)))
+}
+
+/// The labels in a file of one array.
+pub(super) fn only_labels(file: &Path) -> Result<Vec<Label>, DataError> {
+    let mut archive = open_unnamed(file)?;
+    let found = array(&mut archive, UNNAMED).and_then(labels);
+    found.map_err(|mismatch| in_file(file, (UNNAMED, mismatch)))
+}
+
+/// The bytes of these arrays. Fails if one is missing.
+fn unpacked_size(archive: &mut Archive, arrays: &[&str]) -> Result<u64, String> {
     let mut total = 0_u64;
-    for name in ARRAYS.concat() {
+    for name in arrays {
         let Some(index) = archive.index_for_name(&format!("{name}.npy")) else {
             let names = archive.file_names().filter_map(Result::ok);
             let mut names: Vec<_> =

@@ -5,6 +5,7 @@
 pub(super) mod categories;
 pub(super) mod free_text;
 pub(super) mod moments;
+mod pixels;
 pub(super) mod roles;
 pub(super) mod spelling;
 pub(super) mod target_leakage;
@@ -90,6 +91,12 @@ pub(super) fn fit(
     }
 
     if !hints.is_detailed {
+        // Federated machines publish their scales, and a range is the cell of a single row.
+        if !hints.is_federated
+            && let Some(inputs) = pixels::inputs(sheet, label, &unused, rows)
+        {
+            return Ok((inputs, unused));
+        }
         return each_column(
             sheet,
             label,
