@@ -6,7 +6,11 @@ use std::{collections::BTreeSet, mem::take};
 
 use super::{
     file_names::{UnusedFiles, is_list},
-    layout::{self, Layout, Member, VARIANTS, variants},
+    layout::{
+        self, Layout, Member, VARIANTS,
+        unlabelled::{has_opposite, is_unlabelled},
+        variants,
+    },
     listing::{Inventory, ListedFile, Seen, Survey},
 };
 use crate::{
@@ -17,7 +21,7 @@ use crate::{
     limits::{MAX_FOLDERS, MAX_IMAGES, is_exceeded},
     source::{choices::LabelSource, hints::Hints, remark::Remark},
     summary::{counted, listed},
-    text::{NameIndex, has_word, shown, shown_bytes, words},
+    text::{NameIndex, shown, shown_bytes},
 };
 
 /// Nesting of folders below a class.
@@ -25,9 +29,6 @@ const MAX_DEPTH: usize = 32;
 
 /// Lists of labels that are read. Further ones count as other files.
 const MAX_LISTS: usize = 64;
-
-/// Names of folders whose samples have no label.
-const UNLABELLED: &str = "unsup unsupervised unlabeled unlabelled unsorted nolabel";
 
 const NOT_ENTERED: &str = "not looked into";
 
@@ -96,10 +97,13 @@ fn inventory(walk: &mut Walk<'_>, test_only: bool, hints: &Hints) -> Result<Inve
     }
 
     let first = usize::from(train.is_none());
-    let has_test = test.is_some();
+    let mut has_test = test.is_some();
     walk.seen.is_in_split = matches!(prefixes[first].as_str(), "train/" | "test/");
     let mut members = [train, test].map(Option::unwrap_or_default);
-    remarks.extend(walk.leave_out_unlabelled(&mut members, hints));
+    if let Some(remark) = walk.leave_out_unlabelled(&mut members, hints) {
+        remarks.push(remark);
+        has_test &= test_only || members[1].iter().any(|member| member.entry.kind == Kind::Folder);
+    }
     let [train, test] = members;
     let splits = [walk.split(&prefixes[0], true, train), walk.split(&prefixes[1], false, test)];
     walk.seen.has_fault = splits.iter().any(Result::is_err);
@@ -248,9 +252,9 @@ impl<'a> Walk<'a> {
         splits: &mut [Vec<Member>; 2],
         hints: &Hints,
     ) -> Option<Remark> {
-        let tested = BTreeSet::from_iter(splits[1].iter().map(|member| member.entry.name.clone()));
-        let may_lack_labels = hints.labels != Some(LabelSource::Folders)
-            && (!tested.is_empty() || self.tree.medium().has_texts());
+        let names = BTreeSet::from_iter(splits.iter().flatten().map(|it| it.entry.name.clone()));
+        let names = Vec::from_iter(names);
+        let may_lack_labels = hints.labels != Some(LabelSource::Folders);
 
         let mut found = Vec::new();
         for members in splits {
@@ -258,8 +262,8 @@ impl<'a> Walk<'a> {
                 let name = String::from_utf8_lossy(&entry.name).into_owned();
                 let is_named = name == UNSURE_FOLDER
                     || (may_lack_labels
-                        && has_word(UNLABELLED, &words(&name).concat())
-                        && !tested.contains(&entry.name));
+                        && is_unlabelled(&entry.name)
+                        && !has_opposite(&entry.name, &names));
                 entry.kind == Kind::Folder && is_named && !hints.classes.contains(&name)
             });
             found.extend(unlabelled.map(|member| member.entry.name));

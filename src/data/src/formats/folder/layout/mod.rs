@@ -4,6 +4,7 @@
 //!
 //! Rule: training and evaluation detect the same layout.
 
+pub(super) mod unlabelled;
 pub(super) mod variants;
 
 use std::{cell::Cell, collections::BTreeSet};
@@ -143,13 +144,31 @@ impl Finder<'_> {
             }
             (None, [_]) if depth == 0 => None,
             (None, [only]) => self.within(&self.list(only), depth - 1)?.map(|set| (*only, set)),
-            (None, _) => return self.flat(entries).map(Some),
+            (None, several) => match self.beside_unlabelled(several, depth)? {
+                None => return self.flat(entries).map(Some),
+                found => found,
+            },
         };
 
         Ok(inner.map(|(wrapper, mut set)| {
             set.others.extend(without(entries, &[Some(wrapper)]));
             set
         }))
+    }
+
+    /// The set within the only one of these folders that is not named as unlabelled, as in `labeled/cat/`.
+    fn beside_unlabelled<'e>(
+        &self,
+        folders: &[&'e Entry],
+        depth: usize,
+    ) -> Result<Option<(&'e Entry, Layout)>, DataError> {
+        let mut others = folders.to_vec();
+        others.retain(|folder| !unlabelled::is_unlabelled(&folder.name));
+        let [only] = others[..] else { return Ok(None) };
+        if depth == 0 || self.hints.labels == Some(LabelSource::Folders) || self.is_class(only) {
+            return Ok(None);
+        }
+        Ok(self.within(&self.list(only), depth - 1)?.map(|set| (only, set)))
     }
 
     /// The layout, if one of the entries is a training split.

@@ -1,0 +1,32 @@
+//! Folders whose name says that their samples have no label.
+
+use crate::text::{has_word, words};
+
+/// Such names, without spaces. `unknown`, `other` and `unclassified` are often real classes.
+const NAMES: &str = "unsup unsupervised unlabeled unlabelled unlabel unsorted unannotated untagged uncategorized \
+                     uncategorised nolabel nolabels notlabeled notlabelled nonlabeled nonlabelled notsorted \
+                     withoutlabel withoutlabels tolabel tobelabeled tobelabelled tosort tobesorted";
+
+/// Words that such a name may have besides, as in `unlabeled_images`.
+const FILLERS: &str = "image images img imgs photo photos picture pictures text texts docs data set files samples pool train";
+
+fn key(name: &[u8]) -> String {
+    let mut words = words(&String::from_utf8_lossy(name));
+    words.retain(|word| !has_word(FILLERS, word));
+    words.concat()
+}
+
+pub(in crate::formats::folder) fn is_unlabelled(name: &[u8]) -> bool {
+    has_word(NAMES, &key(name))
+}
+
+/// Whether one of the `others` is its opposite. Beside `sorted`, `unsorted` is a class.
+pub(in crate::formats::folder) fn has_opposite(name: &[u8], others: &[Vec<u8>]) -> bool {
+    let own = key(name);
+    let negations = ["un", "not", "non", "no"];
+    let is_opposite = |other: &&Vec<u8>| {
+        negations.iter().any(|negation| own.strip_prefix(negation) == Some(&key(other)))
+    };
+    // Several, such as `label_0` and `label_1`, are the labels that it lacks.
+    others.iter().filter(is_opposite).count() == 1
+}
