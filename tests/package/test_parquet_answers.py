@@ -4,6 +4,8 @@ from pathlib import Path
 
 import pandas as pd
 import polars as pl
+import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 from PIL import Image
 
@@ -27,6 +29,19 @@ def test_a_parquet_file_keeps_its_types_and_its_index(houses, command, options):
     assert pd.read_parquet("again.parquet").prediction_prediction.equals(answers.prediction)
     command("predict model asked.parquet --out answers.csv")
     assert pd.read_csv("answers.csv", index_col=0).index.tolist() == houses.index.tolist()
+
+
+def test_spark_and_duckdb_find_the_answers(houses, command):
+    houses.to_parquet("houses.parquet")
+    command("train houses.parquet --target price --epochs 1 --out model")
+    metadata = {b"org.apache.spark.sql.parquet.row.metadata": b"{}", b"owner": b"sales"}
+    asked = pa.Table.from_pandas(houses.assign(Prediction=1), preserve_index=False)
+    pq.write_table(asked.replace_schema_metadata(metadata), "asked.parquet")
+    command("predict model asked.parquet --out answers.parquet")
+
+    footer = pq.read_metadata("answers.parquet")
+    assert set(footer.metadata) - {b"ARROW:schema"} == {b"owner"}
+    assert footer.schema.names[-4:] == ["Prediction", "prediction_prediction", *ANSWERS[1:]]
 
 
 def test_a_csv_file_gets_numbers_and_strings(command):

@@ -33,6 +33,10 @@ const GROUP_BYTES: usize = 32 << 20;
 /// What a waiting cell takes beside its text.
 const CELL_BYTES: usize = size_of::<ByteArray>();
 
+/// Spark and parquet-avro prefer these keys to the file's own schema, and would not see the added columns.
+const FOREIGN_SCHEMAS: [&str; 3] =
+    ["org.apache.spark.sql.parquet.row.metadata", "parquet.avro.schema", "avro.schema"];
+
 /// A Parquet file whose columns are copied as they are stored, so that all their types survive.
 #[derive(Debug)]
 pub struct Original {
@@ -66,6 +70,7 @@ impl Original {
                     let longer = arrow_schema::with_columns(schema, added);
                     pairs.extend(longer.map(|longer| KeyValue::new(pair.key.clone(), longer)));
                 }
+                _ if FOREIGN_SCHEMAS.contains(&pair.key.as_str()) => {}
                 _ => pairs.push(pair.clone()),
             }
         }

@@ -253,10 +253,11 @@ impl<'a> PredictionInput<'a> {
     /// The names of these further columns, and of that for errors if there are any, beside the table's `own`.
     fn added_names(&self, own: &[String], columns: &[String]) -> Vec<String> {
         let error = if self.sheet.find("error").is_some() { "prediction_error" } else { "error" };
-        let mut taken = BTreeSet::from_iter(own.iter().map(|name| name.trim().to_owned()));
+        // DuckDB and other databases ignore the case of names.
+        let mut taken = BTreeSet::from_iter(own.iter().map(|name| name.trim().to_lowercase()));
         let mut names = Vec::new();
         for mut name in columns.iter().cloned().chain(self.has_errors.then(|| error.into())) {
-            while !taken.insert(name.clone()) {
+            while !taken.insert(name.to_lowercase()) {
                 name.insert_str(0, Spreadsheet::RENAMED);
             }
             names.push(name);

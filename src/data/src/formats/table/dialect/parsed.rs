@@ -313,7 +313,7 @@ pub(crate) fn too_many_rows(file: &Path) -> DataError {
 }
 
 fn too_large_for_format(file: &Path, most: &str) -> DataError {
-    let advice = "save it as plain CSV, or use a part of it";
+    let advice = "name a plain CSV file, which unlike a pipe may be longer, or use a part of it";
     refused(file, format!("it has more than {most}, the limit of a table in this form; {advice}"))
 }
 
