@@ -76,7 +76,7 @@ pub(crate) struct Experiment {
     pub(crate) federation: Option<Federation>,
     /// The paper's figures, in words.
     pub(crate) paper: String,
-    /// The best published figure of such a network, with its source.
+    /// A published figure of a similar network and loss, with its source.
     pub(crate) best: String,
 }
 

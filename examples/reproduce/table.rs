@@ -1,4 +1,4 @@
-//! The page: accuracies next to the paper's and the best published figures.
+//! The page: accuracies next to the paper's and comparable published figures.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -16,7 +16,7 @@ pub(crate) fn page(earlier: &str, runs: &[Experiment], results: &Results) -> Str
     let mut page = earlier.split(MARKER).next().unwrap_or_default().to_owned() + MARKER;
     let groups: BTreeSet<&str> = runs.iter().map(|run| run.group.as_str()).collect();
     for group in groups.into_iter().rev() {
-        let head = "| run | softmax | other classifier | the paper | best published |";
+        let head = "| run | softmax | other classifier | the paper | comparable published |";
         // Writing to a string cannot fail.
         let _ = writeln!(page, "\n### {group}\n\n{head}\n|---|---|---|---|---|");
         let mut specs = String::new();
