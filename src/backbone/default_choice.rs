@@ -18,7 +18,6 @@ use crate::{
     cache::files::read_at_most,
     data::{BackboneId, Data, Frame, Outlook, PHOTO_SIDE, Reading, Remark, Source},
     env::Env,
-    ff::Map,
     spec::{
         Features, Preset, SpecBuilder, default_feature_count, native_side, nearest_side,
         pretrained_of, resolution_of, second_side, siglip,
@@ -40,7 +39,7 @@ const ENLARGED_SIDE: usize = 96;
 pub(crate) enum PixelCause {
     /// A setting, as it is typed, that needs pixels or asks for them.
     Setting(String),
-    /// Dense layers whose input is not the features.
+    /// Dense layers that begin with the number of pixels. Before the images are read, any number but that of features may be.
     DenseLayers,
     /// Federated machines must choose alike without comparing their images.
     Federated,
@@ -63,14 +62,18 @@ pub(crate) fn causes_in_settings(settings: &SpecBuilder, reading: &Reading) -> V
         (settings.recipe == Some(Preset::Digits)).then(|| "--recipe none".to_owned()),
         reading.image_size.map(|side| format!("--image-size {side}")),
     ];
-    let dense = settings.layers.as_ref().filter(|layers| !layers.is_convolutional());
     let feature_counts = [settings.pretrained().features(), default_feature_count()];
-    let names_pixels =
-        dense.is_some_and(|layers| !feature_counts.contains(&layers.map(0).values()));
+    let names_pixels = dense_input(settings).is_some_and(|width| !feature_counts.contains(&width));
     (asking.into_iter().flatten().chain(needing).map(PixelCause::Setting))
         .chain(names_pixels.then_some(PixelCause::DenseLayers))
         .chain(settings.is_federated().then_some(PixelCause::Federated))
         .collect()
+}
+
+/// The first number of dense `--layers`, if that may be the input.
+fn dense_input(settings: &SpecBuilder) -> Option<usize> {
+    let is_dense = settings.layers.as_ref().is_some_and(|layers| !layers.is_convolutional());
+    settings.typed_input().filter(|_| is_dense).map(|input| input.values())
 }
 
 /// All causes. Without any, these settings train on the features of these images.
@@ -82,6 +85,7 @@ pub(crate) fn pixel_causes(
     let shape = images.shape();
     let side = shape.height.min(shape.columns());
     let gains = side >= if shape.channels == 3 { SMALL_SIDE } else { SMALL_GREY_SIDE };
+    let names_pixels = dense_input(settings) == Some(shape.values());
     let in_images = if images.kind() != "folder" {
         Some(PixelCause::NoFolder)
     } else if reading.image_size.is_some() {
@@ -89,15 +93,17 @@ pub(crate) fn pixel_causes(
         None
     } else if !gains {
         Some(PixelCause::Small(side))
-    } else if shape.values() == default_feature_count()
-        && settings.layers.as_ref().is_some_and(|layers| layers.map(0) == Map::flat(shape.values()))
-    {
+    } else if shape.values() == default_feature_count() && names_pixels {
         // The pictures happen to have as many values as the features.
         Some(PixelCause::DenseLayers)
     } else {
         images.are_drawings().then_some(PixelCause::Drawings)
     };
-    causes_in_settings(settings, reading).into_iter().chain(in_images).collect()
+
+    let mut causes = causes_in_settings(settings, reading);
+    causes.retain(|cause| *cause != PixelCause::DenseLayers || names_pixels);
+    causes.extend(in_images);
+    causes
 }
 
 /// On smaller pictures it is no better than the usual pair.
@@ -167,10 +173,7 @@ pub(crate) fn stronger_default(
 
 /// A typed resolution, and layers that begin with its features, are meant for the usual pair.
 fn allows_siglip(settings: &SpecBuilder) -> bool {
-    let reads_pair = settings
-        .layers
-        .as_ref()
-        .is_some_and(|layers| layers.map(0).values() == default_feature_count());
+    let reads_pair = dense_input(settings) == Some(default_feature_count());
     settings.features.is_none()
         && settings.resolution.is_none()
         && !reads_pair

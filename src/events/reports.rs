@@ -359,6 +359,9 @@ pub(crate) enum Report {
         /// Only for tables: the columns that it reads.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         inputs: Vec<String>,
+        /// Only for tables: how many categories or words of each input column the file holds.
+        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+        holds: BTreeMap<String, usize>,
         /// Only for models on features: the hash of the pretrained network.
         #[serde(skip_serializing_if = "Option::is_none")]
         backbone: Option<String>,

@@ -250,8 +250,7 @@ impl SpecBuilder {
         let layers = &self.typed_value("layers");
         let fitting = network.layers.with_input(form.map());
         let input = fitting.to_string().split(',').next().unwrap_or_default().to_owned();
-        let problem = Problem::Input { input, data: spec.data.clone() };
-        require(network.layers == fitting, "layers", layers, problem)?;
+        require(network.layers == fitting, "layers", layers, Problem::Input { input })?;
 
         // A spec cannot tell a typed default from none.
         let variant =

@@ -2,9 +2,8 @@
 
 use ffp2p_proto::MAX_SHARDS;
 
-use super::{
-    bounds::{MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_EXTRA_LAG, MAX_WEIGHTS, SPEC_FORMAT},
-    choices::default_feature_count,
+use super::bounds::{
+    MAX_EPOCH_STEPS, MAX_EPOCHS, MAX_EXTRA_LAG, MAX_SPEC_BYTES, MAX_WEIGHTS, SPEC_FORMAT,
 };
 use crate::{data::MAX_CLASSES, ff, ff::LinearProbe, text::megabytes};
 
@@ -68,12 +67,10 @@ pub enum Problem {
         least: usize,
     },
     /// An input layer that does not match the data.
-    #[error("they must begin with {input}, the pixels of {data}")]
+    #[error("they must begin with {input}, the shape of a sample, or with `auto`")]
     Input {
         /// The width or shape of a sample, as it is typed.
         input: String,
-        /// Id of the data.
-        data: String,
     },
     /// A shift that moves images out of sight.
     #[error("choose less than {side}, the smaller side of an image")]
@@ -117,7 +114,8 @@ pub enum Problem {
     PrivateActivations,
     /// A spec too long to be sent.
     #[error(
-        "the names of its classes or columns take too much room; shorten them, or use fewer columns"
+        "the names of its classes, columns and categories take more than {} MiB; shorten them, or use fewer columns",
+        MAX_SPEC_BYTES >> 20
     )]
     ClassNames,
     /// Two settings that contradict each other.
@@ -158,15 +156,6 @@ pub enum Problem {
     /// A setting for images in a run on a table, or on other rows of numbers.
     #[error("this setting is for images, and these samples are rows of numbers; leave it out")]
     Rows,
-    /// Dense layers on photos that begin with neither the features nor the pixels.
-    #[error(
-        "they must begin with {} to train on features, or with {pixels} to train on pixels",
-        default_feature_count()
-    )]
-    PhotoInput {
-        /// The values of a photo.
-        pixels: usize,
-    },
     /// Batch normalisation of a single value.
     #[error(
         "--norm batch turns the values of a single sample into zeros, so nothing is learnt; choose 2 or more"

@@ -91,6 +91,19 @@ impl SampleForm {
             .collect()
     }
 
+    /// The input columns whose categories or words it spells out, each with their number.
+    pub(crate) fn held_values(&self) -> Vec<(String, usize)> {
+        let mut held = Vec::new();
+        for inputs in Column::by_source(Column::before_texts(&self.table)) {
+            let texts = inputs.iter().filter_map(|input| input.text.as_deref());
+            let count = texts.filter(|text| !text.is_empty()).count();
+            if count > 0 {
+                held.push((Column::source(inputs).to_owned(), count));
+            }
+        }
+        held
+    }
+
     /// Whether such samples fit the network's input and number of classes.
     pub(super) fn fits(&self, network: &NetworkSpec) -> bool {
         let mut names: Vec<_> = self.classes.iter().filter(|name| !name.is_empty()).collect();

@@ -34,7 +34,7 @@ impl SpecBuilder {
         self.check_for_task(data.task())?;
         self.check_for_samples(data)?;
         require(self.probe_fits != Some(0), "probe_fits", 0, Problem::ProbeFits)?;
-        let spec = self.clone().or(inherited).build_valid(data)?;
+        let spec = self.with_input_of(data).or(inherited).build_valid(data)?;
         require(
             self.adjust_logits != Some(true) || spec.network.adjusts_logits(),
             "adjust_logits",
@@ -85,7 +85,7 @@ impl SpecBuilder {
         spec.check_first_chapter()?;
         spec.check_lag()?;
         spec.check_probe()?;
-        require(!spec.is_too_long(), "data", data.id(), Problem::ClassNames)?;
+        require(!spec.is_too_long(), "data", "", Problem::ClassNames)?;
         Ok(spec)
     }
 

@@ -15,7 +15,7 @@ use crate::{
     env::Env,
     events::{EventSink, Note, NoteKind, Stage, Topic, notes::note},
     ff::{LabelEmbedding, Objective},
-    spec::{ActivationKind, Features, Placement, Run, Spec, SpecBuilder, default_feature_count},
+    spec::{ActivationKind, Features, Placement, Run, Spec, SpecBuilder},
     system::pool::Pool,
     text::{duration, thousands},
 };
@@ -67,7 +67,7 @@ fn way_to_features(causes: &[PixelCause]) -> String {
         match cause {
             PixelCause::Setting(flag) => flags.push(flag.as_str()),
             PixelCause::DenseLayers => {
-                steps.push(format!("begin --layers with {}", default_feature_count()))
+                steps.push("leave out the first number of --layers".to_owned())
             }
             PixelCause::Federated
             | PixelCause::NoFolder
@@ -99,6 +99,8 @@ pub(crate) fn report_recipe(
 ) {
     let network = &spec.network;
     report_choices(sink, config, spec, data);
+    report_added_input(sink, &config.settings, spec);
+    report_held_values(sink, spec);
     if config.settings.crop.is_none() && config.init.is_none() {
         report_crop(sink, spec, data);
     }
@@ -151,6 +153,39 @@ pub(crate) fn report_recipe(
             note(sink, format!("{finding}, but these settings discard that: try {flag}"));
         }
     }
+}
+
+/// The user may have meant the first number of `--layers` as the input.
+fn report_added_input(sink: &mut dyn EventSink, settings: &SpecBuilder, spec: &Spec) {
+    let layers = &spec.network.layers;
+    let width = layers.map(0).values();
+    if let Some(first) = settings.typed_input().map(|input| input.values())
+        && first != width
+    {
+        note(
+            sink,
+            format!("the input has {width} values, so {first} is a layer: --layers {layers}"),
+        );
+    }
+}
+
+/// So many values of a column are more likely names or addresses than a short list of choices.
+const MANY_VALUES: usize = 20;
+
+fn report_held_values(sink: &mut dyn EventSink, spec: &Spec) {
+    let mut held = spec.form.held_values();
+    held.retain(|(_, count)| *count >= MANY_VALUES);
+    if held.is_empty() {
+        return;
+    }
+
+    let count = thousands(held.iter().map(|(_, count)| *count as u64).sum());
+    let columns = listed_names(&Vec::from_iter(held.into_iter().map(|(column, _)| column)));
+    let finding = format!("the model holds {count} values of {columns}");
+    note(
+        sink,
+        format!("{finding}, for anyone who gets it to read; if they are private, use --ignore"),
+    );
 }
 
 fn report_crop(sink: &mut dyn EventSink, spec: &Spec, data: &Data) {

@@ -88,7 +88,7 @@ fn a_step_is_timed_by_layer_and_phase() {
     }
     let Outcome { code, out, .. } = bench(&["--objective=softmax"]);
     assert_eq!((code, out.lines().filter(|line| line.starts_with("layer ")).count()), (0, 2));
-    refused(&["bench", "step", "--layers=7,8"], &["--layers", "784"]);
+    refused(&["bench", "step", "--layers=1x7x7,8c3"], &["--layers", "1x28x28"]);
     refused(&["bench", "step", "--rounds=0"], &["--rounds"]);
 }
 
@@ -116,7 +116,7 @@ fn a_run_is_simulated_on_described_machines() {
     refused(&["sim", "--nodes=0", "--gflops=1"], &["--nodes", "1024"]);
     refused(&["sim", "--gflops=0"], &["--gflops"]);
     refused(&["sim", "--churn=-1", "--gflops=1"], &["--churn"]);
-    refused(&["sim", "--gflops=1", "--layers=7,8"], &["--layers", "784"]);
+    refused(&["sim", "--gflops=1", "--layers=1x7x7,8c3"], &["--layers", "1x28x28"]);
 }
 
 #[test]
@@ -280,7 +280,7 @@ fn a_lonely_node_says_what_it_tried() {
 #[test]
 fn wrong_values_are_refused_with_the_way_out() {
     refused(&["train", "--wire=u7"], &["'u7'", "--wire", "f32", "u8", "u4"]);
-    refused(&["train", "--layers=700,10"], &["--layers 700,10", "784"]);
+    refused(&["train", "--layers=1x7x7,8c3"], &["--layers 1x7x7,8c3", "1x28x28"]);
     refused(&["train", "--layers=784,10", "--shards=3"], &["3 equal shards"]);
     refused(&["train", "--data=mnist:/no/such/folder"], &["/no/such/folder"]);
     refused(&["train", "--data=cats"], &["cats", "digits"]);

@@ -19,6 +19,26 @@ fn rows_of(path: &Path, [rows, width]: [usize; 2]) -> Vec<Vec<f32>> {
 }
 
 #[test]
+fn a_model_says_whose_values_it_holds() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let row = |at: usize| {
+        format!("user{}@example.org,{},{}\n", at % 40, ["east", "west"][at / 7 % 2], at / 3 % 2)
+    };
+    let rows = String::from_iter((0..400).map(row));
+    fs::write(folder.join("t.csv"), format!("email,side,label\n{rows}")).unwrap();
+    let train = "train --json --store=none t.csv --epochs=1 --group-by=none --test-share=0";
+    let said = run(folder, &format!("{train} --out=model")).out;
+    assert!(said.contains("the model holds 40 values of email,"), "{said}");
+    assert!(!run(folder, &format!("{train} --ignore=email")).out.contains("the model holds"));
+
+    let said = run(folder, "inspect model").out;
+    assert!(said.contains("40 values of email, 2 values of side"), "{said}");
+    let said = run(folder, "inspect model --json").out;
+    assert!(said.contains(r#""holds":{"email":40,"side":2}"#), "{said}");
+}
+
+#[test]
 fn each_row_of_a_table_gets_the_outputs_of_the_chosen_layer() {
     let folder = write_houses(300);
     let folder = folder.path();

@@ -264,7 +264,7 @@ fn pixels_come_with_their_cause_and_the_way_to_features() {
         (
             "--layers=8000,4 --out=m",
             "--layers begins with the number of pixels",
-            "begin --layers with 4032",
+            "leave out the first number of --layers",
         ),
         ("--init=m", "the model of --init reads pixels", "start without --init"),
         (

@@ -102,6 +102,15 @@ def test_a_sweep_leaves_the_settings_of_its_winner():
     assert not hasattr(model, "best_params_")
 
 
+def test_a_search_over_the_layers_needs_no_width_of_the_input():
+    X, y = load_iris(return_X_y=True)
+    grid = {"layers": [(32,), (64, 64), ("auto", 4, 8)]}
+    GridSearchCV(ffp2p.Classifier(epochs=1), grid, cv=2, error_score="raise").fit(X, y)
+    model = ffp2p.Classifier(epochs=1)
+    assert set(model.sweep(X, y, **grid).layers) == set(grid["layers"])
+    assert model.set_params(layers=("auto", 4, 8)).fit(X, y).embed(X, layer=0).shape == (150, 4)
+
+
 def test_weights_are_refused_and_ensembles_do_without_them():
     X, y = load_iris(return_X_y=True)
     with pytest.raises(ffp2p.SettingsError, match="sample_weight.*balance=True"):

@@ -37,8 +37,8 @@ pub const MAX_CHUNK: usize = 1024 * 1024;
 /// Parts of blobs in one request.
 pub(crate) const MAX_PARTS: usize = 32;
 
-/// Bytes of a run's spec, with the names of all its classes.
-pub const MAX_SPEC: usize = 2 * 1024 * 1024;
+/// Bytes of a run's spec, with the names of all its classes and columns.
+pub const MAX_SPEC: usize = 8 * 1024 * 1024;
 
 /// Bytes of an encoded presence. The requests for all its runs fit.
 pub(crate) const MAX_PRESENCE: usize = 512 * 1024;

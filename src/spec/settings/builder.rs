@@ -17,6 +17,9 @@ macro_rules! as_text {
     (NAME, $value:expr) => {
         spec::name_of(&$value)
     };
+    (LIST, $value:expr) => {
+        spec::layers_as_typed(&$value)
+    };
     (COLUMNS, $value:expr) => {
         $value.join(",")
     };

@@ -7,6 +7,7 @@ mod dense_recipes;
 pub(super) mod encoders;
 pub(super) mod fine_tuning;
 pub(super) mod flags;
+pub(super) mod layers;
 pub(super) mod migrations;
 mod recipe;
 pub(super) mod table;

@@ -182,7 +182,7 @@ impl SpecBuilder {
     /// get [`Preset::Images`] unless the given settings describe another kind of network.
     #[must_use]
     pub fn chosen(&self, data: &Data) -> Self {
-        let chosen = self.by_samples(data);
+        let chosen = self.with_input_of(data).by_samples(data);
         if data.task() == Task::Classification {
             return chosen;
         }

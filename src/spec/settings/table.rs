@@ -74,7 +74,7 @@ macro_rules! settings_table {
 
                 /// Read exactly these columns of a table as free text.
                 /// At most four. `--features none` reads none.
-                text(COLUMNS): Vec<String>, rule: "those that look like it, unless --layers is given";
+                text(COLUMNS): Vec<String>, rule: "those that look like it, unless --layers begins with the width of the others";
 
                 /// What gives photos their labels, where that is ambiguous.
                 /// `inner-folders` are those within folds or patients, as in `patient_7/benign/`.
@@ -199,14 +199,15 @@ macro_rules! first_settings {
             $($later)*
 
             "Layers and objective" {
-                /// Layer widths, starting with the input.
-                /// For example `784,500,500`, or `4032,256` on features. Convolutions start with channels x height x width, as in
+                /// Layer widths, such as 500,500.
+                /// A first number that equals the input's width names the input, as in `784,500,500`; `auto,64,64` has two layers
+                /// whatever that width is. Convolutions may start with channels x height x width, as in
                 /// `3x32x32,64c3p2,500`: `64c3` is 64 filters of 3 x 3, and `p2` adds 2 x 2 pooling. They need
                 /// the softmax objective. `64c3p2+64c3` is a pair of convolutions that share one head.
                 /// `64r` is a stage of a ResNet-18, and `64r/4` one that learns at a quarter of the rate.
                 /// `384d` is one of five groups of a transformer's blocks, and `384g` one of three.
                 layers(LIST): ff::Architecture => network.layers,
-                    rule: "the input, then 500,500,500,500", inherited: true,
+                    rule: "four layers of 500", inherited: true,
                     pixels: |layers| layers.is_convolutional();
 
                 /// Loss of each layer.

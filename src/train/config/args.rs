@@ -34,6 +34,9 @@ macro_rules! parser {
     (NAME, $type:ty) => {
         choice::<$type>()
     };
+    (LIST, $type:ty) => {
+        spec::parse_layers
+    };
     (COLUMNS, $type:ty) => {
         clap::value_parser!(String)
     };
@@ -162,10 +165,10 @@ pub(super) fn parse_toml(text: &str) -> Result<SpecFlags, toml::de::Error> {
     }
     for key in LISTS {
         let Some(value) = written.get(key) else { continue };
-        let items = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-        let texts =
-            items.iter().map(|item| item.as_str().map_or_else(|| item.to_string(), str::to_owned));
-        table.insert(key.to_owned(), Vec::from_iter(texts).into());
+        table.insert(key.to_owned(), as_texts(value).into());
+    }
+    if let Some(layers) = written.get("layers").and_then(layers_with_input) {
+        table.insert("layers".to_owned(), layers);
     }
 
     // Only an error in the text itself names its line.
@@ -181,6 +184,18 @@ pub(super) fn remove_deleted_settings(table: &mut toml::Table) {
             );
         }
     }
+}
+
+/// The items of a list, or a single value.
+fn as_texts(value: &toml::Value) -> Vec<String> {
+    let items = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+    items.iter().map(|item| item.as_str().map_or_else(|| item.to_string(), str::to_owned)).collect()
+}
+
+/// The layers as the flag reads them, which may leave out the input; `None` if they are invalid.
+fn layers_with_input(written: &toml::Value) -> Option<toml::Value> {
+    let layers = spec::parse_layers(&as_texts(written).join(",")).ok()?;
+    toml::Value::try_from(layers).ok()
 }
 
 /// Further methods for `#[arg(...)]`.

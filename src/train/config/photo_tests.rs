@@ -70,8 +70,9 @@ fn harmless_settings_keep_features_and_build() {
     {
         assert_eq!(causes(flag, &photos).len(), 1, "{flag}");
     }
-    let error = given("layers=100,8").build_run(photos).unwrap_err().to_string();
-    assert!(error.contains("4032 to train on features, or with 4096"), "{error}");
+    for flag in ["layers=100,8", "layers=4096", "layers=auto,4096,8"] {
+        assert_eq!(causes(flag, &photos), [], "{flag}");
+    }
 }
 
 #[test]

@@ -138,6 +138,41 @@ fn a_column_that_repeats_the_label_is_named_and_can_be_ignored() {
 }
 
 #[test]
+fn layers_without_the_input_read_a_table_as_usual() {
+    let table =
+        Table::new("x,z,label", 200, |draw| format!("{},{},{}", draw(50), draw(50), draw(2)));
+    let usual = table.run(&[("epochs", "1")]).unwrap().spec.form.table;
+    for (typed, widths) in [("2", &[2][..]), ("auto,2,8", &[2, 8]), ("64,64", &[64, 64])] {
+        let spec = table.run(&[("epochs", "1"), ("layers", typed)]).unwrap().spec;
+        assert_eq!((&spec.form.table, &*spec.network.layers.channels()), (&usual, widths));
+    }
+}
+
+#[test]
+fn a_table_of_pixels_keeps_its_black_border() {
+    let names = Vec::from_iter((0..100).map(|at| format!("pixel{at}"))).join(",");
+    let table = Table::new(&format!("label,{names}"), 60, |draw| {
+        let label = draw(2);
+        let pixels = (0..100).map(|at| if at < 10 { 0 } else { draw(256) }.to_string());
+        format!("{label},{}", Vec::from_iter(pixels).join(","))
+    });
+    let spec = table.run(&[("epochs", "1"), ("layers", "100,8")]).unwrap().spec;
+    assert_eq!(spec.network.layers.to_string(), "100,8");
+}
+
+#[test]
+fn thousands_of_columns_fit_into_a_spec_that_others_can_read() {
+    let names = Vec::from_iter((0..3072).map(|at| format!("measurement_{at}"))).join(",");
+    let table = Table::new(&format!("{names},label"), 12, |draw| {
+        let cells = Vec::from_iter((0..3072).map(|_| format!("{}.5", draw(1000))));
+        format!("{},{}", cells.join(","), ["a", "b"][draw(2) as usize])
+    });
+    let spec = table.run(&[("epochs", "1"), ("layers", "4")]).unwrap().spec;
+    assert_eq!(spec.form.table.len(), 3072);
+    assert_eq!(crate::spec::Spec::from_canonical(&spec.canonical()).unwrap(), spec);
+}
+
+#[test]
 fn commands_and_programs_for_one_input_a_number_still_work() {
     let table =
         Table::new("x,z,label", 200, |draw| format!("{},{},{}", draw(50), draw(50), draw(2)));

@@ -135,10 +135,23 @@ fn small() -> SpecFlags {
 }
 
 #[test]
+fn a_spec_file_may_leave_out_the_input() {
+    for (written, typed) in [
+        (r#"["auto", 784, 8]"#, "auto,784,8"),
+        (r#"["8c3", 16]"#, "auto,8c3,16"),
+        ("[784, 8]", "784,8"),
+        ("32", "32"),
+    ] {
+        let flags = args::parse_toml(&format!("layers = {written}")).unwrap();
+        assert_eq!(flags.given().by_flag()["layers"], typed);
+    }
+}
+
+#[test]
 fn a_wrong_value_names_the_flag_and_its_range() {
     let text = |args: SpecFlags| args.check().unwrap_err().to_string();
-    let layers = text(SpecFlags { layers: Some([700, 10].into()), ..small() });
-    assert!(layers.contains("--layers 700,10") && layers.contains("784"), "{layers}");
+    let layers = text(SpecFlags { layers: "1x9x9,4c3".parse().ok(), ..small() });
+    assert!(layers.contains("--layers 1x9x9,4c3") && layers.contains("1x28x28"), "{layers}");
     let batch = text(SpecFlags { batch_size: Some(401), ..small() });
     assert!(batch.contains("--batch-size 401") && batch.contains("400"), "{batch}");
     let error = SpecFlags { epochs: Some(0), ..small() }.check().unwrap_err();

@@ -54,10 +54,7 @@ fn can_train_on(
         && !settings.is_federated()
         && resolutions.is_none_or(|(typed, own)| typed == own)
         && settings.crop.is_none_or(|crops| crops != sent.frame().is_squeezed())
-        && settings
-            .layers
-            .as_ref()
-            .is_none_or(|layers| layers.map(0).values() == feature_count(sent)))
+        && settings.typed_input().is_none_or(|input| input.values() == feature_count(sent)))
 }
 
 /// Says so if a project has photos only as features, and these are not the ones that the run `uses`.

@@ -2,11 +2,11 @@
 
 use super::forecast::JobKind;
 use crate::{
-    backbone::{self, FeaturesError, PixelCause, causes_in_settings, pixel_causes, unpinned_names},
+    backbone::{self, FeaturesError, causes_in_settings, pixel_causes, unpinned_names},
     data::{BackboneId, Data, DataError, Hints, Reading, Source, SplitPlan},
     env::Env,
     events::Stage,
-    spec::{Features, Problem, Run, Spec, SpecBuilder, pretrained_of},
+    spec::{Features, Run, Spec, SpecBuilder, pretrained_of},
     train::config::{RunConfig, SpecArgsError, with_target},
 };
 
@@ -194,15 +194,7 @@ impl RunConfig {
 
     /// The run of these settings on `data`, before any trial.
     pub(in crate::train) fn build_run(&self, data: Data) -> Result<Run, SpecArgsError> {
-        self.settings.check(data.clone()).map_err(|mut error| {
-            if matches!(error.problem, Problem::Input { .. })
-                && pixel_causes(&self.settings, &self.reading, &data) == [PixelCause::DenseLayers]
-                && data.are_images()
-            {
-                error.problem = Problem::PhotoInput { pixels: data.shape().values() };
-            }
-            SpecArgsError::Spec(error)
-        })
+        self.settings.check(data).map_err(SpecArgsError::Spec)
     }
 }
 

@@ -53,13 +53,10 @@ fn text_conflict(settings: &SpecBuilder) -> Option<&'static str> {
 pub(super) fn read(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Data, SpecArgsError> {
     let settings = request.settings();
     if !requires_texts(request) {
-        if text_conflict(settings).is_some()
-            || settings.layers.is_some()
-            || has_plain_recipe(settings)
-        {
-            return Ok(read_without_texts(request, work)?);
-        }
-        return Ok(read_with_texts(request, work)?);
+        return Ok(match settings.typed_input() {
+            Some(input) if !settings.is_federated() => read_to_fit(request, work, input.values()),
+            _ => read_as_usual(request, work),
+        }?);
     }
 
     if let Some(flag) = text_conflict(settings) {
@@ -81,34 +78,52 @@ fn read_with_texts(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Dat
     work.read(&request.data.with_hints(Hints { text, ..request.hints(true) }))
 }
 
+fn read_as_usual(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Data, DataError> {
+    let settings = request.settings();
+    if text_conflict(settings).is_some() || has_plain_recipe(settings) {
+        return read_without_texts(request, work);
+    }
+    read_with_texts(request, work)
+}
+
 /// Reads a table in detail, unless the settings were written for one input a number.
 fn read_without_texts(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Data, DataError> {
     let settings = request.settings();
-    let mut read = |is_detailed| work.read(&request.data.with_hints(request.hints(is_detailed)));
     // Federated machines publish the scales of their inputs, and quantiles are the cells of single rows.
-    if settings.is_federated() {
-        return read(false);
-    }
-    let Some(layers) = &settings.layers else {
-        return read(!has_plain_recipe(settings));
-    };
+    let is_detailed = !settings.is_federated() && !has_plain_recipe(settings);
+    work.read(&request.data.with_hints(request.hints(is_detailed)))
+}
 
-    // The first reading with the width of `--layers` counts. If none has it, the error is that of the detailed one.
+/// The first reading that has `width` inputs. If none has, that number of `--layers` is a layer, and the usual one counts.
+fn read_to_fit(
+    request: &Request<'_>,
+    work: &mut dyn Work<'_>,
+    width: usize,
+) -> Result<Data, DataError> {
     let fits = |result: &Result<Data, DataError>| {
-        result.as_ref().is_ok_and(|data| data.shape().values() == layers.map(0).values())
+        result.as_ref().is_ok_and(|data| data.shape().values() == width)
     };
-    let plain = read(false).unless_cancelled()?;
+    let plain = work.read(&request.data.with_hints(request.hints(false))).unless_cancelled()?;
     if fits(&plain) {
         return plain;
     }
     drop(plain);
-    let detailed = read(true).unless_cancelled()?;
+
+    // A detailed reading that has found no text leaves nothing else to try.
+    let usual = read_as_usual(request, work).unless_cancelled()?;
+    if !has_plain_recipe(request.settings())
+        && usual.as_ref().is_ok_and(|data| data.texts().is_none())
+    {
+        return usual;
+    }
+    let detailed = work.read(&request.data.with_hints(request.hints(true))).unless_cancelled()?;
     if fits(&detailed) {
         return detailed;
     }
+    drop(detailed);
 
     // The width may count the words that a machine without an encoder has read.
-    if text_conflict(settings).is_none() {
+    if text_conflict(request.settings()).is_none() {
         let with_words = read_with_words(request, work).unless_cancelled()?;
         let has_other_inputs = |data: &Data| !data.table().iter().all(Column::reads_text);
         if fits(&with_words) && with_words.as_ref().is_ok_and(has_other_inputs) {
@@ -116,7 +131,7 @@ fn read_without_texts(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<
             return Ok(with_words?.with_remark(Some(remark)));
         }
     }
-    detailed
+    usual
 }
 
 fn read_with_words(request: &Request<'_>, work: &mut dyn Work<'_>) -> Result<Data, DataError> {

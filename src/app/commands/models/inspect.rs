@@ -102,6 +102,7 @@ fn report(model: &Model, trained: Option<&[Trainers]>) -> Report {
         inputs: Column::by_source(&form.table)
             .map(|inputs| Column::source(inputs).to_owned())
             .collect(),
+        holds: form.held_values().into_iter().collect(),
         backbone: spec.pretrained_weights().map(|backbone| backbone.hash().to_owned()),
         quick_percent: model.quick_member().map(|quick| quick.percent()),
         drawn: spec.background().in_words().map(|[learnt, _]| learnt),
@@ -180,6 +181,7 @@ fn describe(model: &Model) {
             "inputs",
             &Column::by_source(&spec.form.table).map(input).collect::<Vec<_>>().join(", "),
         );
+        field("holds", &held_values(spec));
     }
     field("data", kind_of(&spec.data));
     if spec.test_share() == Some(0.0) {
@@ -211,6 +213,18 @@ fn describe(model: &Model) {
         line(&format!("unfinished: taken out after step {step} of {steps}"));
     }
     field("settings", &typed.collect::<Vec<_>>().join(" "));
+}
+
+/// What whoever gets the file can read of the training table.
+fn held_values(spec: &Spec) -> String {
+    let mut parts = Vec::new();
+    for (column, count) in spec.form.held_values() {
+        parts.push(format!("{} of {}", counted(count, "value"), shown(&column)));
+    }
+    if parts.is_empty() {
+        parts.push("no categories or words".to_owned());
+    }
+    format!("{}; of numbers, their means or quantiles", parts.join(", "))
 }
 
 /// The name of a column, with its categories if it has any.

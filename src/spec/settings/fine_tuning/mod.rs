@@ -36,8 +36,9 @@ pub(crate) fn tuning_side(given: &SpecBuilder, side_of_files: usize, photos: u32
     let pretrained = tuned_network(given);
     let Method { side, .. } = method(pretrained, given);
     let typed_or_native = native_side(pretrained).map(|native| given.resolution.unwrap_or(native));
-    let side = match given.layers.as_ref().filter(|layers| layers.has_stages()) {
-        Some(layers) => layers.map(0).height,
+    let has_stages = given.layers.as_ref().is_some_and(|layers| layers.has_stages());
+    let side = match given.typed_input().filter(|_| has_stages) {
+        Some(input) => input.height,
         None if given.is_federated() => {
             typed_or_native.unwrap_or(side(pretrained, CAMERA_SIDE, FEDERATED_PHOTOS))
         }

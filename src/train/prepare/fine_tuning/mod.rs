@@ -222,7 +222,7 @@ pub(super) fn freeze_weights(
     if run.spec.is_too_long() {
         return Err(SpecArgsError::Spec(SpecError {
             setting: "data",
-            value: run.spec.data,
+            value: String::new(),
             problem: Problem::ClassNames,
         }));
     }

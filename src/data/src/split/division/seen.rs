@@ -84,7 +84,7 @@ pub(crate) struct Capacity(usize);
 impl Capacity {
     const MAX: usize = 4500;
 
-    /// The part of a spec's 64 KiB that its settings leave.
+    /// What a record may take of a spec, together with the names.
     const SPEC_BYTES: usize = 60 << 10;
 
     /// What the out-of-distribution detector and the validation set of photos take, at most.

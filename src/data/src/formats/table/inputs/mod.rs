@@ -41,7 +41,7 @@ const MAX_CATEGORIES: usize = 256;
 /// Not [`MAX_CATEGORIES`], so that the width of `--layers` tells a column's words from its sentences as categories.
 const MAX_WORDS: usize = 250;
 
-/// Detail is given up until the inputs fit a spec, and all rows take no more memory than this.
+/// Detail is given up until the inputs take no more of a spec, and all rows no more memory, than this.
 const MAX_JSON_BYTES: usize = 48 << 10;
 const MAX_ENCODED_BYTES: usize = 256 << 20;
 
