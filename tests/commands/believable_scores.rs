@@ -160,7 +160,7 @@ fn a_model_records_what_was_declared() {
     fs::write(folder.join("run.toml"), spec).unwrap();
 
     let plain = run(folder, &format!("{TRAIN} --data=t.csv --epochs=1"));
-    assert!(warnings(&plain).contains("--missing 'price=-200'"));
+    assert!(plain.code == 2 && plain.err.contains("--missing 'price=-200'"), "{plain:?}");
     let flags = "--data=t.csv --epochs=30 --categorical zip --missing -200,area=9999";
     let hashes = [flags, "--spec=run.toml"]
         .map(|flags| last(&run(folder, &format!("{TRAIN} {flags}")), "done")["model"].clone());

@@ -50,10 +50,10 @@ pub struct Conventions {
     /// Bits that 16-bit images use, if fewer than all.
     #[doc(hidden)]
     pub bits: Option<u8>,
-    /// All details, under the name that literals of version 0.2.0 use. `None` if there are none.
+    /// All details; `None` if there are none. They are boxed, because many futures hold a spec.
     /// Use [`Conventions::details`] and [`Conventions::edit`].
     #[doc(hidden)]
-    pub background: Option<Details>,
+    pub background: Option<Box<Details>>,
     /// Whether the names of the class folders were not recorded, as in format 2.
     #[doc(hidden)]
     pub nameless: bool,
@@ -230,7 +230,7 @@ impl From<Fields> for Conventions {
             Some(BackgroundField::Photos) => details.is_fine_tuning = true,
             None => {}
         }
-        let details = (details != NO_DETAILS).then_some(details);
+        let details = (details != NO_DETAILS).then(|| Box::new(details));
         Self { label, bits, background: details, nameless, backbone }
     }
 }
@@ -238,7 +238,7 @@ impl From<Fields> for Conventions {
 impl From<Conventions> for Fields {
     fn from(conventions: Conventions) -> Self {
         let Conventions { label, bits, background: details, nameless, backbone } = conventions;
-        let details = details.unwrap_or_default();
+        let details = *details.unwrap_or_default();
         let background = match details.background {
             _ if details.is_fine_tuning => Some(BackgroundField::Photos),
             Some(Background::Dark(paper)) => Some(BackgroundField::Dark(paper)),
@@ -259,13 +259,13 @@ impl Conventions {
 
     #[doc(hidden)]
     pub fn details(&self) -> &Details {
-        self.background.as_ref().unwrap_or(&NO_DETAILS)
+        self.background.as_deref().unwrap_or(&NO_DETAILS)
     }
 
     #[doc(hidden)]
     pub fn edit(&mut self, change: impl FnOnce(&mut Details)) {
         change(self.background.get_or_insert_default());
-        self.background.take_if(|details| *details == NO_DETAILS);
+        self.background.take_if(|details| **details == NO_DETAILS);
     }
 
     /// The network that turns the free text of a table into features.

@@ -68,7 +68,7 @@ fn magnitudes_dates_and_many_categories_are_learnt() {
         let votes =
             [power >= 2, month <= 6, town % 2 == 0].into_iter().filter(|vote| *vote).count();
         let bytes = (1 + draw(9)) * 10_u32.pow(power);
-        let name = ["town", "TOWN"][draw(2) as usize];
+        let name = if draw(40) == 0 { "TOWN" } else { "town" };
         format!("{bytes},{}/{month}/2024,{name} {town},{}", 1 + draw(28), votes >= 2)
     });
     let (model, judged) = table.trained(&[("epochs", "20")]);
@@ -206,7 +206,8 @@ fn repeated_measurements_on_both_sides_of_the_split_are_noticed() {
                 if repeats > 1 { patient[6] } else { patient[0] } > 500
             )
         });
-        let said = table.run(&[("epochs", "1")]).unwrap().data.found().unwrap();
+        let said =
+            table.run(&[("epochs", "1"), ("group-by", "none")]).unwrap().data.found().unwrap();
         assert_eq!(said.contains("near copies"), is_noticed, "{said}");
     }
 }

@@ -2,9 +2,9 @@
 //!
 //! Neither is an input: in a sorted table they give the class away, and they say nothing about new rows.
 
-use std::{borrow::Cow, collections::BTreeSet};
+use std::collections::BTreeSet;
 
-use super::{rows::LabelledRows, sheet::Sheet};
+use super::{rows::LabelledRows, sheet::Sheet, subject::Subject};
 use crate::{
     error::DataError,
     label::{
@@ -24,9 +24,8 @@ const MIN_GROUPS: usize = 8;
 /// From this many on, they may still be groups.
 const FEW_GROUPS: usize = 4;
 
-/// The value of `--group-by` for blocks of consecutive rows, and the number of those, at least.
+/// The value of `--group-by` for blocks of consecutive rows.
 pub(super) const NEIGHBOURS: &str = "neighbours";
-const MIN_BLOCKS: usize = 32;
 
 /// Whether a column of numbers counts or identifies the rows.
 pub(super) fn is_row_id(sheet: &Sheet, column: usize) -> bool {
@@ -69,39 +68,6 @@ fn counts_rows(sheet: &Sheet, column: usize) -> bool {
 /// Whether the numbers of a column stand for rows or things, and measure nothing.
 pub(super) fn is_identifier(sheet: &Sheet, column: usize) -> bool {
     is_row_id(sheet, column) || (is_id(&sheet.names()[column]) && sheet.has_whole_numbers(column))
-}
-
-/// What gives each row the name of its group.
-#[derive(Clone, Copy)]
-pub(super) enum Subject {
-    Column(usize),
-    /// So many consecutive rows. Those of a long table are known only by their lines.
-    Block {
-        rows: usize,
-        by_line: bool,
-    },
-}
-
-impl Subject {
-    fn blocks_of(sheet: &Sheet) -> Self {
-        // A power of two keeps the blocks as they are when a few rows are added.
-        let rows = (sheet.all_rows() / (2 * MIN_BLOCKS)).next_power_of_two().max(4);
-        Self::Block { rows, by_line: sheet.is_sample() }
-    }
-
-    pub(super) fn column(self) -> Option<usize> {
-        if let Self::Column(column) = self { Some(column) } else { None }
-    }
-
-    /// Empty if the row belongs to no group.
-    pub(super) fn of(self, sheet: &Sheet, row: usize) -> Cow<'_, str> {
-        match self {
-            Self::Column(column) => sheet.text(row, column).into(),
-            Self::Block { rows, by_line } => {
-                (if by_line { sheet.line(row) } else { row } / rows).to_string().into()
-            }
-        }
-    }
 }
 
 /// What keeps rows together.

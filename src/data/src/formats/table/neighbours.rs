@@ -15,6 +15,10 @@ use super::{
 use crate::{
     label::collector::SampleTarget,
     source::{choices::GroupBy, hints::Hints, remark::Remark},
+    split::division::{
+        seen::Identity,
+        similar_texts::{Sketch, join_similar},
+    },
     text::{has_word, shown, words},
 };
 
@@ -31,6 +35,9 @@ const MAX_REASONS: usize = 100;
 /// Rows that show how many series a column names, and the mean length of a series, at least.
 const SOME_ROWS: usize = 2000;
 const MIN_SERIES: usize = 5;
+
+/// Shorter cells are names or dates, rather than texts.
+const MIN_TEXT_BYTES: usize = 32;
 
 /// With fewer different times, the latest is far more than a test share.
 const MIN_TIMES: usize = 10;
@@ -90,7 +97,10 @@ pub(super) fn separate(
     let inputs = Vec::from_iter(clocks.iter().filter(is_input).take(MAX_REASONS));
     let may_regroup = grouping.subject.is_none() && hints.group_by.is_none();
     if time.is_none() && may_regroup {
-        if targets.follows(&targets.in_file, &inputs) && sheet.find(NEIGHBOURS).is_none() {
+        if targets.follows(&targets.in_file, &inputs)
+            && !targets.has_copies_side_by_side()
+            && sheet.find(NEIGHBOURS).is_none()
+        {
             hints.group_by = Some(GroupBy::Column(NEIGHBOURS.to_owned()));
             let text =
                 "neighbours in the file have nearly the same target (--group-by none ignores that)";
@@ -192,6 +202,29 @@ impl<'a> Targets<'a> {
                     && (clock.has_dates() || self.runs_with(&in_time, clock, is_named(clock)))
             })
         })
+    }
+
+    /// Whether most neighbours with one target are near copies in a column of text. Those are held out together anyway.
+    fn has_copies_side_by_side(&self) -> bool {
+        let sheet = &self.table.sheet;
+        let rows = &self.in_file[..self.in_file.len().min(SOME_ROWS)];
+        let sketch = |row: usize| {
+            Sketch::from_row(
+                (0..sheet.names().len())
+                    .filter(|column| !self.table.is_target(*column))
+                    .map(|column| sheet.text(row, column))
+                    .filter(|text| text.contains(' ') && text.len() >= MIN_TEXT_BYTES),
+            )
+        };
+        let sketches = Vec::from_iter(rows.iter().map(|row| sketch(*row)));
+        let mut identities =
+            Vec::from_iter(rows.iter().map(|row| Identity::new((*row as u64).to_le_bytes(), None)));
+        join_similar(&mut identities, &sketches);
+
+        let alike =
+            (1..rows.len()).filter(|at| self.values[rows[at - 1]] == self.values[rows[*at]]);
+        let copies = alike.clone().filter(|at| identities[at - 1].group == identities[*at].group);
+        copies.count() * 2 > alike.count()
     }
 
     /// Whether a column repeats its values, as the names of series or categories do.

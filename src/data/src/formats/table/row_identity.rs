@@ -7,9 +7,9 @@
 use std::collections::BTreeSet;
 
 use super::{
-    identifiers::Subject,
     rows::{BATCH, LabelledRows},
     sheet::Sheet,
+    subject::Subject,
 };
 use crate::{
     column::Column,

@@ -10,8 +10,8 @@ use std::{
 
 use super::{
     dialect::account::{LeftOut, Reason, Selection},
-    identifiers::Subject,
     sheet::Sheet,
+    subject::Subject,
     targets::{Classes, TargetColumns},
 };
 use crate::{

@@ -163,20 +163,28 @@ pub(super) fn tables(
     }
     remarks.extend(mark_warning(&filter.marks, &labels));
     let used = Vec::from_iter(test.iter().map(|test| test.sheet.file()).chain([sheet.file()]));
-    let account = contents.account(&used);
-    if path.is_dir()
-        && !hints.tests_model()
-        && let Some(Remark::Doubt(gap)) = account.last()
-    {
-        return Err(DataError::refused(path, gap.clone()));
-    }
-    remarks.extend(account);
+    remarks.extend(account_of_whole(&contents, &used, hints)?);
     if test.is_none() || !reading.test_only {
         sheet.read_numbers(watch)?;
     }
     let first = LabelledRows::new(sheet, target.column, filter, target.unused, hints)?;
     let tables = Tables::new(first, test, reading, remarks);
     Ok(Tables { is_test: tables.is_test || choice.is_test, label_remarks, ..tables })
+}
+
+/// Remarks on the files. Fails if a folder to learn from lacks shards, as after an interrupted download.
+fn account_of_whole(
+    contents: &Contents<'_>,
+    used: &[&Path],
+    hints: &Hints,
+) -> Result<Vec<Remark>, DataError> {
+    let account = contents.account(used);
+    match account.last() {
+        Some(Remark::Doubt(gap)) if contents.path.is_dir() && !hints.tests_model() => {
+            Err(DataError::refused(contents.path, gap.clone()))
+        }
+        Some(_) | None => Ok(account),
+    }
 }
 
 /// The label column and the targets of a test table, or why it is not tested on. `labels` are those of `train`.

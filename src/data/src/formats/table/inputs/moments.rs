@@ -4,12 +4,16 @@ use std::collections::BTreeSet;
 
 use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
 
-use super::spelling::date_order;
 use crate::{
-    column::{Column, dates::DatePart, facts::Zone, moment::Moment},
+    column::{
+        Column,
+        dates::{DatePart, OrderEvidence},
+        facts::Zone,
+        moment::Moment,
+    },
     error::DataError,
     formats::table::{sheet::Sheet, time::unix_unit},
-    source::hints::Hints,
+    source::{choices::DateOrder, hints::Hints},
     text::shown,
 };
 
@@ -23,6 +27,8 @@ const MAX_OFFSETS: usize = 3;
 /// So many rows from several places are not all in UTC by chance.
 const MIN_IN_UTC: usize = 5;
 
+const NAME_THE_ORDER: &str =
+    "write dates as 2024-05-17 (or give --date-order day-first or month-first)";
 const NOT_LOCAL: &str = "its times are in UTC, but the model has learnt local times, and does not know their zone; write \
                          them as the training table did";
 const SUMMER_TIME: &str = "its offset is an hour from that of the training, which may be summer time or another place; \
@@ -107,6 +113,34 @@ impl Moments {
                 shown(column)
             )
         })
+    }
+}
+
+/// No country writes the month first with dots, as in `03.04.2024`.
+pub(super) fn has_dots(cell: &str) -> bool {
+    !cell.contains(['/', '-'])
+}
+
+/// The order in which a column of dates is read for the input `part`, which comes from the column `name`.
+///
+/// # Errors
+/// If neither the file, nor the training, nor the user decides it.
+fn date_order(
+    sheet: &Sheet,
+    column: usize,
+    (name, part): (&str, DatePart),
+    hints: &Hints,
+) -> Result<DateOrder, DataError> {
+    match (OrderEvidence::of(sheet.cells(column)), hints.date_order) {
+        (OrderEvidence::Proven(order), _) | (_, Some(order)) => Ok(order),
+        (OrderEvidence::Ambiguous(cell), None) if has_dots(cell) => Ok(DateOrder::DayFirst),
+        (OrderEvidence::Ambiguous(cell), None)
+            if hints.unordered_dates.iter().any(|unordered| unordered == name) =>
+        {
+            let reason = format!("`{}` may have the day or the month first", shown(cell));
+            Err(sheet.error_at(None, Some(column), format!("{reason}; {NAME_THE_ORDER}")))
+        }
+        (OrderEvidence::Ambiguous(_) | OrderEvidence::Irrelevant, None) => Ok(part.order()),
     }
 }
 

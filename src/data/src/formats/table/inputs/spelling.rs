@@ -2,12 +2,12 @@
 //!
 //! Rule: what the cells of a file prove counts before what the training has recorded.
 
-use super::{categories::Categories, moments::Moments};
+use super::{
+    categories::Categories,
+    moments::{Moments, has_dots},
+};
 use crate::{
-    column::{
-        Column,
-        dates::{DatePart, OrderEvidence},
-    },
+    column::{Column, dates::OrderEvidence},
     conventions::Details,
     error::DataError,
     formats::table::sheet::Sheet,
@@ -17,13 +17,6 @@ use crate::{
 
 /// Of so many cells in a closed column of categories, one may have no input.
 const ROWS_PER_UNKNOWN: usize = 20;
-
-const NAME_THE_ORDER: &str =
-    "write dates as 2024-05-17 (or give --date-order day-first or month-first)";
-
-fn date_evidence(sheet: &Sheet, column: usize) -> OrderEvidence<'_> {
-    OrderEvidence::of(sheet.cells(column))
-}
 
 /// Notes in `details` how the training table spells its inputs, and returns remarks on guesses.
 pub(in crate::formats::table) fn record(
@@ -54,7 +47,7 @@ pub(in crate::formats::table) fn record(
         if let (_, Some(zone)) = Moments::detect(sheet, column, part) {
             details.columns.zones.insert(name.to_owned(), zone);
         }
-        match date_evidence(sheet, column) {
+        match OrderEvidence::of(sheet.cells(column)) {
             OrderEvidence::Irrelevant => details.unordered_dates.push(name.to_owned()),
             OrderEvidence::Ambiguous(cell) if hints.date_order.is_none() && !has_dots(cell) => {
                 let first = if part.order() == DateOrder::DayFirst { "day" } else { "month" };
@@ -77,34 +70,6 @@ fn is_closed(sheet: &Sheet, inputs: &[Column]) -> bool {
     let filled = (0..sheet.rows()).filter(|row| !sheet.text(*row, column).is_empty());
     let unknown = filled.clone().filter(|row| known.find(sheet, *row, column).is_none());
     unknown.count() * ROWS_PER_UNKNOWN <= filled.count()
-}
-
-/// No country writes the month first with dots, as in `03.04.2024`.
-fn has_dots(cell: &str) -> bool {
-    !cell.contains(['/', '-'])
-}
-
-/// The order in which a column of dates is read for the input `part`, which comes from the column `name`.
-///
-/// # Errors
-/// If neither the file, nor the training, nor the user decides it.
-pub(super) fn date_order(
-    sheet: &Sheet,
-    column: usize,
-    (name, part): (&str, DatePart),
-    hints: &Hints,
-) -> Result<DateOrder, DataError> {
-    match (date_evidence(sheet, column), hints.date_order) {
-        (OrderEvidence::Proven(order), _) | (_, Some(order)) => Ok(order),
-        (OrderEvidence::Ambiguous(cell), None) if has_dots(cell) => Ok(DateOrder::DayFirst),
-        (OrderEvidence::Ambiguous(cell), None)
-            if hints.unordered_dates.iter().any(|unordered| unordered == name) =>
-        {
-            let reason = format!("`{}` may have the day or the month first", shown(cell));
-            Err(sheet.error_at(None, Some(column), format!("{reason}; {NAME_THE_ORDER}")))
-        }
-        (OrderEvidence::Ambiguous(_) | OrderEvidence::Irrelevant, None) => Ok(part.order()),
-    }
 }
 
 /// How the numbers of a column become those of the training.

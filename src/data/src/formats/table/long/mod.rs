@@ -13,10 +13,10 @@ use super::{
     },
     division::capacity,
     encoder::{Encoder, Flaws},
-    identifiers::Subject,
     row_identity::{RowIdentities, distinct_share},
     rows::{LabelledRows, sketches},
     sheet::Sheet,
+    subject::Subject,
     targets::{Classes, Learnt, Refusal},
     time::Clock,
 };

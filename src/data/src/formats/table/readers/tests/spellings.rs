@@ -69,7 +69,7 @@ fn percentages_are_the_same_in_a_workbook_and_in_its_csv() {
     assert!(ask(&trained, &fractions, None).unwrap_err().contains("had percentages"));
     let earlier = detailed(&fractions);
     let answered = |bytes: &[u8]| ask(&earlier, bytes, None).unwrap().samples.row(2).to_vec();
-    assert!(ask(&earlier, &book, None).unwrap().remarks[0].contains("read as fractions"));
+    assert!(ask(&earlier, &percent, None).unwrap().remarks[0].contains("read as fractions"));
     assert_eq!(answered(&book), answered(fractions.as_bytes()), "a stored model keeps its answers");
 }
 
