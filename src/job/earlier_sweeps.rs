@@ -4,9 +4,14 @@ use std::collections::BTreeMap;
 
 use ffp2p_proto::Hash;
 
-use crate::{data::SplitRecord, env::Env, node::sweep::Saved, spec::Spec};
+use crate::{
+    data::{ColumnFacts, SplitRecord},
+    env::Env,
+    node::sweep::Saved,
+    spec::Spec,
+};
 
-/// The specs of such sweeps that this machine has asked for, by the id that the same settings give today.
+/// The specs of such sweeps that this machine has asked for, by their [`key`].
 pub(crate) struct EarlierSweeps(BTreeMap<Hash, Spec>);
 
 impl EarlierSweeps {
@@ -18,7 +23,7 @@ impl EarlierSweeps {
                 .iter()
                 .filter(|run| run.spec.split_record().is_some_and(SplitRecord::has_samples))
             {
-                specs.insert(run.spec.clone().without_samples().run_id(), run.spec.clone());
+                specs.insert(key(&run.spec), run.spec.clone());
             }
         }
         Self(specs)
@@ -26,8 +31,19 @@ impl EarlierSweeps {
 
     /// Replaces a fresh spec by that of the same run in such a sweep, if there is one.
     pub(crate) fn restore(&self, fresh: &mut Spec) {
-        if let Some(earlier) = self.0.get(&fresh.run_id()) {
+        if let Some(earlier) = self.0.get(&key(fresh)) {
             fresh.clone_from(earlier);
         }
     }
+}
+
+/// The id of a spec without what only one of the versions records, and no checkpoint depends on.
+fn key(spec: &Spec) -> Hash {
+    let mut plain = spec.clone().without_samples();
+    plain.form.conventions.edit(|details| {
+        details.columns = ColumnFacts::default();
+        details.domain = None;
+        details.answers_as_scored = false;
+    });
+    plain.run_id()
 }

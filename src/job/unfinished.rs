@@ -155,19 +155,25 @@ impl<'a> UnfinishedRuns<'a> {
             Ok(Some(data)) if spec.names_data(&data) => return Ok(Samples::InFiles(data)),
             read => read,
         };
-        let has_same_files = self.is_chosen || self.has_same_files(spec);
-        if has_same_files && let Some(data) = local_data(self.env, &spec.data)? {
+        if self.is_chosen {
+            return Ok(local_data(self.env, &spec.data)?.map_or(Samples::None, Samples::InCache));
+        }
+        if !self.is_read_in_another_way(spec) {
+            // Before tables were typed, their rows had another order, so no id can show that a copied file is the same.
+            let is_untyped = !spec.form.table.is_empty() && !spec.extensions().is_typed;
+            return Ok(match read {
+                Ok(Some(data)) if is_untyped && self.has_trained_on(spec, &data) => {
+                    Samples::ReadAnew(data)
+                }
+                Ok(_) | Err(_) => Samples::None,
+            });
+        }
+        if let Some(data) = local_data(self.env, &spec.data)? {
             return Ok(Samples::InCache(data));
         }
 
-        // The files of an earlier version's run may have been copied since, which changes their times.
-        let may_be_same = has_same_files || self.origins_of(spec).any(Origin::is_of_other_version);
         Ok(match read {
-            _ if self.is_chosen => Samples::None,
-            Ok(Some(data)) if may_be_same && self.has_trained_on(spec, &data) => {
-                Samples::ReadAnew(data)
-            }
-            _ if !has_same_files => Samples::None,
+            Ok(Some(data)) if self.has_trained_on(spec, &data) => Samples::ReadAnew(data),
             Ok(_) => Samples::Lost(None),
             Err(error @ FeaturesError::Data(_)) => Samples::Lost(Some(error.to_string())),
             Err(error) => return Err(error.into()),
@@ -189,15 +195,19 @@ impl<'a> UnfinishedRuns<'a> {
         named.iter().any(|id| own.contains(&blob_of(id)))
     }
 
-    /// Whether these very flags began the run, and no file has been touched since.
-    fn has_same_files(&self, spec: &Spec) -> bool {
+    /// Whether another version began the run with these very flags, and no file has been touched since. This version
+    /// would read the run's own files as before, so for its runs other samples mean other files.
+    fn is_read_in_another_way(&self, spec: &Spec) -> bool {
         let Some(path) =
             self.config.source().ok().as_ref().and_then(Source::path).map(Path::to_owned)
         else {
             return false;
         };
-        self.origins_of(spec)
-            .any(|origin| origin.flags.is_some() && is_untouched(&path, origin.begun))
+        self.origins_of(spec).any(|origin| {
+            origin.is_of_other_version()
+                && origin.flags == Some(self.config.portable_flags())
+                && is_untouched(&path, origin.begun)
+        })
     }
 
     /// Whether the training samples of `data` are exactly those that this machine has recorded for the run.
@@ -278,7 +288,10 @@ fn is_meant(config: &RunConfig, run: &Origin) -> bool {
         return false;
     }
     if let Some(flags) = &run.flags {
-        return *flags == config.portable_flags();
+        // This version gives moved files the same run again, but not that of an earlier one.
+        let own = config.portable_flags();
+        let has_moved = || without_folder(flags).eq(without_folder(&own));
+        return *flags == own || (run.is_of_other_version() && has_moved());
     }
 
     // The first versions recorded no flags, so the settings of the spec stand in.
@@ -287,6 +300,11 @@ fn is_meant(config: &RunConfig, run: &Origin) -> bool {
     run.is_of_other_version()
         && !typed.is_empty()
         && typed.iter().all(|(flag, value)| own.get(flag) == Some(value))
+}
+
+/// The flags, with only the last part of each path.
+fn without_folder(flags: &[String]) -> impl Iterator<Item = Option<&str>> {
+    flags.iter().map(|flag| flag.rsplit(['/', '\\']).next())
 }
 
 fn origins(env: &Env, store: Option<&Path>) -> Vec<Origin> {
@@ -305,12 +323,18 @@ fn origins(env: &Env, store: Option<&Path>) -> Vec<Origin> {
 
 /// Whether nothing at or below `path` was written, added or removed after `time`. A path that is gone counts as touched.
 fn is_untouched(path: &Path, time: SystemTime) -> bool {
+    let is_changed = |file: &fs::Metadata| last_change(file).is_none_or(|changed| changed > time);
+    let mut steps = path.ancestors().filter_map(|step| step.symlink_metadata().ok());
+    if steps.any(|step| step.is_symlink() && is_changed(&step)) {
+        return false;
+    }
+
     let mut open = vec![PathBuf::from(path)];
     // Links can make few files look like many.
     for _ in 0..MAX_FILES {
         let Some(path) = open.pop() else { return true };
         let Ok(found) = path.metadata() else { return false };
-        if last_change(&found).is_none_or(|changed| changed > time) {
+        if is_changed(&found) {
             return false;
         }
         if found.is_dir() {
@@ -401,15 +425,16 @@ mod tests {
         }
 
         /// Moves the start of the run, so that its files are older or newer whatever the clock's resolution is.
-        fn set_start(&self, time: SystemTime) {
+        fn set_start(&self, version: &str, time: SystemTime) {
             let run = self.path("store/runs").join(self.origin().spec.run_id().to_string());
+            fs::write(run.join("version"), version).unwrap();
             let version = File::options().write(true).open(run.join("version")).unwrap();
             version.set_modified(time).unwrap();
         }
 
         /// From now on, whatever the files give is taken for the work of another reader.
         fn predate_files(&self) {
-            self.set_start(SystemTime::now() + Duration::from_secs(60));
+            self.set_start("0.8.0", SystemTime::now() + Duration::from_secs(60));
         }
 
         fn cache_set(&self) {
@@ -444,7 +469,7 @@ mod tests {
     fn a_run_goes_on_from_its_files_whatever_the_defaults_are_today() {
         let begun = Begun::new();
         let spec = begun.change_spec(|spec| spec.network.lr *= 0.5);
-        begun.set_start(SystemTime::UNIX_EPOCH);
+        begun.set_start("0.8.0", SystemTime::UNIX_EPOCH);
         let (model, is_restored) = begun.repeat().unwrap();
         assert!(is_restored && model.spec.run_id() == spec.run_id());
     }
@@ -466,9 +491,28 @@ mod tests {
         let spec = begun.origin().spec;
         begun.cache_set();
         begun.write(260);
-        begun.set_start(SystemTime::UNIX_EPOCH);
+        begun.set_start("0.8.0", SystemTime::UNIX_EPOCH);
         let (model, is_restored) = begun.repeat().unwrap();
         assert!(!is_restored && model.spec.data != spec.data);
+    }
+
+    #[test]
+    fn other_files_that_look_untouched_begin_another_run() {
+        let begun = Begun::new();
+        begun.cache_set();
+        begun.write(260);
+        begun.set_start(env!("CARGO_PKG_VERSION"), SystemTime::now() + Duration::from_secs(60));
+        assert!(!begun.repeat().unwrap().1);
+    }
+
+    #[test]
+    fn corrected_labels_begin_another_run() {
+        let begun = Begun::new();
+        let text = fs::read_to_string(begun.path("t.csv")).unwrap();
+        let swapped = text.replace(",a\n", ",c\n").replace(",b\n", ",a\n").replace(",c\n", ",b\n");
+        fs::write(begun.path("t.csv"), swapped).unwrap();
+        begun.set_start("0.8.0", SystemTime::UNIX_EPOCH);
+        assert!(!begun.repeat().unwrap().1);
     }
 
     #[test]

@@ -190,7 +190,7 @@ impl StateDir {
     #[cfg(feature = "net")]
     pub(crate) fn move_run(&self, old: &Spec, new: &Spec) -> Result<(), StoreError> {
         let folder = self.folder(new);
-        ffp2p_files::atomic_file::rename(&self.folder(old), &folder).map_err(io(&folder))
+        ffp2p_files::atomic_file::rename(self.folder(old), &folder).map_err(io(&folder))
     }
 
     /// Records the source of a kept run's data set, for resuming.
