@@ -73,6 +73,10 @@ fn without_repeats(all: Vec<(Spec, Row)>) -> (Vec<Spec>, Vec<Row>) {
     for (spec, mut row) in all {
         let place = *places.entry(spec.run_id()).or_insert(rows.len());
         if let Some(earlier) = rows.get_mut(place) {
+            // One sweep may have finished what another is still waiting for.
+            if row.model().is_some() && earlier.model().is_none() {
+                std::mem::swap(earlier, &mut row);
+            }
             earlier.settings.append(&mut row.settings);
         } else {
             specs.push(spec);

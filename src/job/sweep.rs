@@ -462,13 +462,8 @@ impl Prepared {
             if !facts.can_compare() {
                 return Err(input(NO_TEST_SAMPLES));
             }
-            match self.metric {
-                None => self.metric = Some(facts.parts().usual_metric(&run.data)),
-                Some(typed) if self.runs.is_empty() => {
-                    facts.parts().check_metric(typed, &run.data).map_err(input)?;
-                }
-                Some(_) => {}
-            }
+            let metric = *self.metric.get_or_insert_with(|| facts.parts().usual_metric(&run.data));
+            facts.parts().check_metric(metric, &run.data).map_err(input)?;
             self.sets.insert(run.spec.data.clone(), facts);
         }
 

@@ -67,9 +67,25 @@ impl TestParts {
 
         let mut order = Vec::from_iter(BTreeSet::from_iter(groups.iter().copied()));
         order.sort_by_cached_key(|group| Hash::of(&group.to_le_bytes()));
+        let dealt = Self::dealt(&groups, &order);
+        if data.task() != Task::Classification || dealt.mix_classes(data) {
+            return dealt;
+        }
+
+        // Chance has put a rare class into one half. Dealt by class, the rarest first, it gets into both.
+        let labels = data.test_split().labels();
+        let sizes = class_sizes(labels.iter().copied());
+        order.sort_by_key(|group| {
+            labels.get(*group as usize).map(|label| (sizes[usize::from(*label)], *label))
+        });
+        Self::dealt(&groups, &order)
+    }
+
+    /// `groups` has one for each sample, and `order` each of them once.
+    fn dealt(groups: &[u32], order: &[u32]) -> Self {
         let letter =
             |turn: usize| b'a' + (turn % 2 * VALIDATION_PARTS + turn / 2 % VALIDATION_PARTS) as u8;
-        let letters = BTreeMap::from_iter(order.into_iter().zip((0..).map(letter)));
+        let letters = BTreeMap::from_iter(order.iter().zip((0..).map(letter)));
         String::from_iter(groups.iter().map(|group| char::from(letters[group]))).into()
     }
 
@@ -128,7 +144,7 @@ impl TestParts {
     pub(crate) fn check_metric(&self, metric: RankMetric, data: &Data) -> Result<(), String> {
         metric.check_for(data.task())?;
         if metric == RankMetric::Auc && !self.mix_classes(data) {
-            let text = "--metric auc: half of the test samples are all of one class; raise --test-share, or choose log-loss";
+            let text = "the AUC cannot rank these runs: half of the test samples are all of one class; raise --test-share, or give --metric log-loss";
             return Err(text.to_owned());
         }
         Ok(())

@@ -76,7 +76,7 @@ impl Row {
         Some(outcome)
     }
 
-    fn model(&self) -> Option<&String> {
+    pub(crate) fn model(&self) -> Option<&String> {
         let Outcome::Done { model, .. } = self.outcome()? else { return None };
         Some(model)
     }
@@ -140,6 +140,14 @@ pub(crate) fn choose_metric(rows: &[Row], typed: Option<RankMetric>) -> Result<R
         return Err(format!(
             "--metric {typed}: an earlier version has made this sweep, and kept no such score; repeat its command, which scores its models again"
         ));
+    }
+    // A score that is undefined is kept as 0.
+    let scores = Vec::from_iter(rows.iter().filter_map(|row| row.score(typed)));
+    if typed == RankMetric::Auc && !scores.is_empty() && scores.iter().all(|it| it.validation == 0)
+    {
+        return Err(
+            "--metric auc: the validation samples are all of one class; choose log-loss".to_owned()
+        );
     }
     Ok(typed)
 }
