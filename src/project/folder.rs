@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     backbone::{NetworkChoice, pooled::Pooled},
-    data::{Source, Task},
+    data::{LabelSource, Source, Task, is_unlabelled},
     spec::Features,
     text::shown_path,
     train::config::RunConfig,
@@ -360,6 +360,10 @@ impl Project {
         }
         self.apply_inputs(&mut given);
         given.settings.task = self.task();
+        // Every class that the user has made is one, whatever it is called.
+        if self.marks().iter().any(|class| is_unlabelled(class.folder.as_bytes())) {
+            given.settings.labels = Some(LabelSource::Folders);
+        }
         given.settings.ignore = Some(self.ignored_for_flag()).filter(|names| !names.is_empty());
 
         // Only one member of an ensemble could be continued, which would be a weaker model.

@@ -65,6 +65,7 @@ pub use crate::{
     },
     conventions::{Background, Baseline, Details},
     file_type::lfs_pointer,
+    formats::folder::layout::unlabelled::is_unlabelled,
     formats::{
         cell_type::CellType,
         folder::{

@@ -5,7 +5,7 @@ mod decode;
 pub(crate) mod embedded;
 pub(crate) mod file_names;
 mod labels;
-mod layout;
+pub(crate) mod layout;
 pub(crate) mod listing;
 mod samples;
 pub(crate) mod walk;

@@ -4,7 +4,7 @@
 //!
 //! Rule: training and evaluation detect the same layout.
 
-pub(super) mod unlabelled;
+pub(crate) mod unlabelled;
 pub(super) mod variants;
 
 use std::{cell::Cell, collections::BTreeSet};
@@ -173,7 +173,11 @@ impl Finder<'_> {
 
     /// The layout, if one of the entries is a training split.
     fn splits(&self, entries: &[Entry]) -> Option<Result<Layout, DataError>> {
-        let train = *named(entries, &TRAIN_NAMES).first()?;
+        let mut trains = named(entries, &TRAIN_NAMES);
+        if !named(entries, &TEST_NAMES).is_empty() {
+            trains.extend(named(entries, &["labeled", "labelled"]));
+        }
+        let train = *trains.first()?;
         let inner = self.list(train);
         let classes = folders(&inner).count();
         let test = self.test_split(entries, &inner).or_else(|| {

@@ -16,7 +16,8 @@ fn key(name: &[u8]) -> String {
     words.concat()
 }
 
-pub(in crate::formats::folder) fn is_unlabelled(name: &[u8]) -> bool {
+/// Whether a folder of this name is left out, unless the labels are declared to be folders.
+pub fn is_unlabelled(name: &[u8]) -> bool {
     has_word(NAMES, &key(name))
 }
 
@@ -27,6 +28,16 @@ pub(in crate::formats::folder) fn has_opposite(name: &[u8], others: &[Vec<u8>]) 
     let is_opposite = |other: &&Vec<u8>| {
         negations.iter().any(|negation| own.strip_prefix(negation) == Some(&key(other)))
     };
+    // Beside `torn_label`, `no_label` is about the things in the photos.
+    let is_about_labels = |other: &Vec<u8>| {
+        other != name
+            && ["label", "labels"].iter().any(|end| {
+                own.ends_with(end) && other.to_ascii_lowercase().ends_with(end.as_bytes())
+            })
+    };
+    if others.iter().any(is_about_labels) {
+        return true;
+    }
     // Several, such as `label_0` and `label_1`, are the labels that it lacks.
     others.iter().filter(is_opposite).count() == 1
 }

@@ -19,6 +19,8 @@ fn training_and_evaluation_agree_in_folders_and_archives() {
         ("label_0 label_1 no_label", "label_0 label_1", (18, 2)),
         ("train/a train/b train/Unlabelled test/a test/Unlabelled", "a b", (20, 10)),
         ("labeled/a labeled/b unlabeled", "a b", (18, 2)),
+        ("labelled/a labelled/b unlabelled test/a", "a b", (20, 10)),
+        ("no_label torn_label", "no_label torn_label", (18, 2)),
         ("a other unknown", "a other unknown", (27, 3)),
         ("sorted unsorted", "sorted unsorted", (18, 2)),
         ("a b test/a", "a b", (20, 10)),
