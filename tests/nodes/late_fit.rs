@@ -4,14 +4,33 @@ use std::{fs, path::Path};
 
 use serde_json::Value;
 
-use super::adapters::{SMALL, join, last, run, weights_and_photos};
+use super::{
+    adapters::{SMALL, join, last, run, weights_and_photos},
+    ensemble::{copy_tiny_network, write_late_fit_photos},
+};
 use crate::{
     commands::features::{on, write_many_photos},
     support::{Node, lan::Lan, says},
 };
 
 fn flags() -> String {
-    format!("{SMALL} --epochs=1 --branches=2")
+    // Small batches would make so many photos slow.
+    format!("{} --epochs=1 --branches=2", SMALL.replace("batch-size=4", "batch-size=16"))
+}
+
+/// A tuning that takes seconds, for tests in which nothing has to happen during it.
+const BRIEF: &str =
+    "--json --data=folder:pets --features=tiny --tune --image-size=32 --epochs=1 --branches=2";
+
+fn tiny_network_and_photos() -> tempfile::TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    copy_tiny_network(folder.path());
+    write_late_fit_photos(folder.path(), "pets", 32);
+    folder
+}
+
+fn model_of(node: &mut Node) -> Value {
+    node.wait_across_stages(|event| event["event"] == "done")["model"].clone()
 }
 
 /// The quick and the tuned model in a store, as files.
@@ -41,12 +60,13 @@ fn prepare(folder: &Path) -> Value {
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn a_late_fit_is_verified_by_a_machine_without_its_inputs() {
-    let folder = weights_and_photos();
+    let folder = tiny_network_and_photos();
     let folder = folder.path();
-    prepare(folder);
-    let [_, tuned] = models(folder, "of-alone");
-    assert!(!tuned.is_empty());
-    last(&run(folder, "helper", "verify --json model --data=folder:pets"), "done");
+    // It gets the weights, but no quick model.
+    last(&run(folder, "other", &format!("train {BRIEF} --compare=false")), "done");
+    last(&run(folder, "first", &format!("train {BRIEF} --store=of-first")), "done");
+    models(folder, "of-first");
+    last(&run(folder, "other", "verify --json model --data=folder:pets"), "done");
 }
 
 #[test]
@@ -57,11 +77,11 @@ fn a_kill_during_the_fit_loses_nothing() {
     let alone = prepare(folder);
     let mut helper = join(folder, "helper", "--json --wait --store=of-helper");
     let mut owner = join(folder, "owner", &flags());
-    owner.wait_for("the fit", says("fitting the quick model"));
+    owner.wait_across_stages(says("fitting the quick model"));
     owner.signal("-KILL");
     owner = join(folder, "owner", &flags());
     for node in [&mut owner, &mut helper] {
-        assert_eq!(node.wait("done")["model"], alone);
+        assert_eq!(model_of(node), alone);
     }
     drop(owner);
     let expected = models(folder, "of-alone");
@@ -100,18 +120,17 @@ fn a_cut_while_the_helper_lacks_photos_and_the_quick_model_changes_nothing() {
     helper.wait("peer");
     lan.cut(1);
     helper.wait_for("the cut", |event| event["state"] == "silent");
-    assert_eq!(owner.wait("done")["model"], alone);
+    assert_eq!(model_of(&mut owner), alone);
     lan.heal(1);
-    assert_eq!(helper.wait("done")["model"], alone);
+    assert_eq!(model_of(&mut helper), alone);
 }
 
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn a_forged_quick_model_is_replaced() {
-    let folder = weights_and_photos();
+    let folder = tiny_network_and_photos();
     let folder = folder.path();
-    write_many_photos(folder, 600);
-    last(&run(folder, "liar", &format!("train {} --store=of-alone", flags())), "done");
+    last(&run(folder, "liar", &format!("train {BRIEF} --store=of-alone")), "done");
     // The liar's cache gets a well-formed result with another finding, which its node then offers as its own.
     let marker = br#"correct\":"#;
     let mut forged = 0;
@@ -127,7 +146,7 @@ fn a_forged_quick_model_is_replaced() {
         }
     }
     assert_eq!(forged, 1);
-    let mut liar = join(folder, "liar", &flags());
+    let mut liar = join(folder, "liar", BRIEF);
     liar.wait("ready");
     let mut helper = join(folder, "helper", "--json --wait --audit=all --store=of-helper");
     helper.wait_for("its own fit", says("fitting the quick model"));
@@ -142,11 +161,10 @@ fn a_forged_quick_model_is_replaced() {
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn a_helper_trains_the_tunings_of_a_sweep_with_their_quick_models() {
-    let folder = weights_and_photos();
+    let folder = tiny_network_and_photos();
     let folder = folder.path();
-    write_many_photos(folder, 600);
     let _helper = join(folder, "helper", "--json --wait --node-name=helper");
-    let line = format!("sweep --no-mdns --threads=1 --store=none {} --vary=seed=1..2", flags());
+    let line = format!("sweep --no-mdns --threads=1 --store=none {BRIEF} --vary=seed=1..2");
     let mut owner = Node::start(on(folder, "owner", &Vec::from_iter(line.split(' '))));
     owner.wait_for("its list of runs", says("has 2 runs"));
     owner.signal("-USR1");
@@ -156,6 +174,6 @@ fn a_helper_trains_the_tunings_of_a_sweep_with_their_quick_models() {
     owner.signal("-USR2");
     assert_eq!(owner.wait("comparison")["complete"], true);
     let seed = found["settings"]["seed"].as_str().unwrap();
-    let alone = run(folder, "owner", &format!("train {} --seed={seed}", flags()));
+    let alone = run(folder, "owner", &format!("train {BRIEF} --seed={seed}"));
     assert_eq!(last(&alone, "done")["model"], found["model"]);
 }

@@ -167,7 +167,7 @@ impl fmt::Display for Comparison {
 /// With fewer, the tuned one has to, unless the baseline grants it a margin.
 pub(super) const MANY_HELD_OUT: usize = 60;
 
-/// Chooses one model, for tunings with the defaults of version 0.6 or with `--layers`. `weights` has one for each held-out photo.
+/// Chooses one model, for stored tunings whose result is no mean of both. `weights` has one for each held-out photo.
 pub(super) fn tuned_wins(quick: &QuickTrial, tuned: &HeldOut, fit: Fit, weights: &[f64]) -> bool {
     let pairs = quick.errors.iter().zip(tuned.errors(fit)).zip(weights);
     let gains: Vec<f64> = pairs

@@ -71,7 +71,8 @@ fn magnitudes_dates_and_many_categories_are_learnt() {
         let name = if draw(40) == 0 { "TOWN" } else { "town" };
         format!("{bytes},{}/{month}/2024,{name} {town},{}", 1 + draw(28), votes >= 2)
     });
-    let (model, judged) = table.trained(&[("epochs", "20")]);
+    // The month has a vote, so the second half of the year would be held out.
+    let (model, judged) = table.trained(&[("epochs", "20"), ("time-column", "none")]);
     assert!(accuracy(&judged) > 0.93, "{}", accuracy(&judged));
     let names: Vec<_> = Column::grouped(&model.spec.form.table)
         .map(|group| (&group[0].name[..], group.len()))
