@@ -155,16 +155,25 @@ pub(crate) fn report_recipe(
     }
 }
 
-/// The user may have meant the first number of `--layers` as the input.
+/// From this width on, a power of two is a usual layer.
+const USUAL_LAYER: usize = 16;
+
+/// The first number of `--layers` may have been meant as the input, or as a layer.
 fn report_added_input(sink: &mut dyn EventSink, settings: &SpecBuilder, spec: &Spec) {
     let layers = &spec.network.layers;
     let width = layers.map(0).values();
-    if let Some(first) = settings.typed_input().map(|input| input.values())
-        && first != width
-    {
+    let Some(first) = settings.typed_input().map(|input| input.values()) else { return };
+    if first != width {
         note(
             sink,
             format!("the input has {width} values, so {first} is a layer: --layers {layers}"),
+        );
+    } else if !spec.form.table.is_empty() && first >= USUAL_LAYER && first.is_power_of_two() {
+        note(
+            sink,
+            format!(
+                "{first} is taken as the input's width; --layers auto,{layers} makes it a layer"
+            ),
         );
     }
 }

@@ -160,3 +160,45 @@ fn intervals_hold_on_later_rows_of_a_series() {
         });
     }
 }
+
+#[test]
+fn a_few_blanks_in_the_training_give_no_false_interval() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    train(folder, RIDE, &rides(1, 600, |row| row % 30 == 0), "");
+    let rows = rides(2, 100, |row| row % 2 == 0);
+    let [_, guessed] = shares(&ask(folder, RIDE, &rows), &rows);
+    assert!((0.5..0.53).contains(&guessed), "{guessed}");
+}
+
+/// Days with four random walks as inputs. The target is another one, or follows the seasons.
+fn walks(seed: u64, count: usize, is_seasonal: bool) -> Vec<Row> {
+    let mut stream = Key::new(seed, Purpose::Data).stream();
+    let mut levels = [0.0; 5];
+    let day = |day: usize| {
+        levels = levels.map(|level| level + f64::from(stream.normal()));
+        let [target, a, b, c, d] = levels;
+        let month = 1 + day / 28 % 12;
+        let date = format!("{}-{month:02}-{:02}", 2015 + day / 336, 1 + day % 28);
+        match is_seasonal {
+            true => (
+                format!("{date},{},1,1,1", day % 5),
+                month.abs_diff(7) as f64 + f64::from(stream.normal()),
+            ),
+            false => (format!("{date},{a:.2},{b:.2},{c:.2},{d:.2}"), target),
+        }
+    };
+    (0..count).map(day).collect()
+}
+
+#[test]
+#[ignore = "long: run by .ci/run"]
+fn wandering_inputs_hide_no_drift_and_seasons_are_none() {
+    for (count, is_seasonal, guesses) in [(500, false, 0.8..=1.0), (1344, true, 0.0..=0.01)] {
+        assert_holds(guesses, |folder, seed| {
+            let rows = walks(seed, count + 60, is_seasonal);
+            train(folder, "date,a,b,c,d", &rows[..count], "");
+            shares(&ask(folder, "date,a,b,c,d", &rows[count..]), &rows[count..])
+        });
+    }
+}

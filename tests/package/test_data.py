@@ -160,6 +160,15 @@ def test_what_cannot_be_stored_is_a_data_error():
             ffp2p.Classifier().fit(X, rows * 45)
 
 
+def test_a_masked_cell_is_missing():
+    X = np.arange(100.0)[:, None]
+    model = ffp2p.Regressor(epochs=20, n_jobs=1).fit(X, 2 * X[:, 0])
+    assert model.score(X, 2 * X[:, 0]) > 0.9, "a column that counts is an input"
+    with pytest.warns(ffp2p.Ffp2pWarning, match="missing"):
+        masked, blank = model.predict(np.ma.masked_equal([[5.0]], 5.0)), model.predict([[np.nan]])
+    assert masked == blank
+
+
 def test_bins_are_categories():
     X, codes = clusters(2)
     frame = pd.DataFrame({"bin": pd.cut(X[:, 0], 4)})

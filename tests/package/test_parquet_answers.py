@@ -52,7 +52,8 @@ def test_a_csv_file_gets_numbers_and_strings(command):
     command("predict model new.csv --out answers.parquet")
 
     answers = pl.read_parquet("answers.parquet")
-    assert answers.dtypes == [pl.Float64, pl.Int64, pl.String, pl.String, pl.Int64, pl.Float64, pl.String]
+    # The last two say why an answer is a guess, or why there is none.
+    assert answers.dtypes == [pl.Float64, pl.Int64, pl.String, pl.String, pl.Int64, pl.Float64, pl.String, pl.String]
     assert [row[:4] for row in answers.rows()] == [(1.5, None, "001", "=1+1"), (None,) * 4, (2, 2, "000", None)]
     assert answers["prediction"].is_null().to_list() == answers["error"].is_not_null().to_list() == [False, True, False]
 

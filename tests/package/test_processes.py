@@ -54,7 +54,7 @@ def test_warnings_name_the_caller_and_come_once_for_a_column(houses):
         model.predict(X.assign(street="new"))
     assert len(caught) == 1
     with pytest.warns(ffp2p.Ffp2pWarning, match="does not read id;"):
-        ffp2p.Regressor(epochs=1, ignore="street").fit(X.assign(id=range(300), same=1), houses.price)
+        ffp2p.Regressor(epochs=1, ignore="street").fit(X.assign(id=X.index, same=1), houses.price)
 
 
 def test_a_warning_has_no_escape_codes(houses):

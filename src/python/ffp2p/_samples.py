@@ -146,6 +146,8 @@ class Samples:
         self.count = len(frame)
 
     def _from_array(self, X: Any, wants_photos: bool | None) -> pd.DataFrame:
+        if np.ma.is_masked(X):
+            X = X.astype(float if X.dtype.kind in "biuf" else object).filled(np.nan)
         array = X.toarray() if sparse.issparse(X) else np.asarray(X, dtype=object if isinstance(X, list | tuple) else None)
         if array.ndim == 1 and array.dtype.kind in "OUT" and all(is_path(it) or pd.isna(it) is True for it in array):
             look_like_photos = all(not isinstance(it, str) or it.lower().endswith(PHOTO_ENDINGS) for it in array)

@@ -224,7 +224,10 @@ fn held_values(spec: &Spec) -> String {
     if parts.is_empty() {
         parts.push("no categories or words".to_owned());
     }
-    format!("{}; of numbers, their means or quantiles", parts.join(", "))
+    format!(
+        "{}; of numbers, their means, quantiles and extremes; of a series, its first and last time",
+        parts.join(", ")
+    )
 }
 
 /// The name of a column, with its categories if it has any.

@@ -116,6 +116,12 @@ impl Moment {
         self.day.is_some()
     }
 
+    /// Programs leave the time out if it is midnight.
+    pub(crate) fn or_midnight(self) -> Self {
+        let midnight = Time { hour: 0, minute: 0, second: 0.0, offset: None };
+        Self { time: self.time.or(self.day.and_then(|day| day.day).map(|_| midnight)), ..self }
+    }
+
     /// Its month as a bit; all bits if it has none.
     pub(crate) fn month_bit(self) -> u16 {
         self.day.map_or(u16::MAX, |day| 1 << day.month)

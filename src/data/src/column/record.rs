@@ -1,5 +1,7 @@
 //! What a training records of its rows: their blanks, their ranges and their period.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::{Column, STEPS, mean_and_deviation, moment::Moment};
@@ -10,6 +12,9 @@ const LEARNT_BLANKS: [usize; 2] = [5, 20];
 
 /// The least and the greatest distance from the training's range that is still near, as shares of that range.
 const MARGINS: [f64; 2] = [0.05, 0.5];
+
+/// A learnt number stays where it was at the end of the range, so its interval soon fails beyond that.
+const MARGIN_FOR_NUMBERS: f64 = 0.15;
 
 /// A standardised column whose extreme is this many deviations from its mean counts as all tail.
 const TAIL_DEVIATIONS: f64 = 6.0;
@@ -26,6 +31,9 @@ pub struct DomainRecord {
     /// `None` unless the target drifts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) period: Option<Period>,
+    /// The places among `columns` whose blanks are learnt, but leave a number too uncertain for the usual interval.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) uncertain_blanks: BTreeSet<usize>,
 }
 
 /// The mean that stands for a blank, unless blanks are learnt; the finite extremes of a standardised column; and
@@ -134,6 +142,14 @@ pub(crate) fn limits(inputs: &[Column], [low, high]: [f64; 2], count: usize) -> 
         (share * width).max(floor)
     });
     [low - below, high + above]
+}
+
+/// The limits within which a learnt number still follows a column. A standardised one is clipped before its extremes.
+pub(crate) fn limits_for_numbers(inputs: &[Column], [low, high]: [f64; 2]) -> [f64; 2] {
+    let (start, end) = Column::training_range(inputs).into_inner();
+    let floor = if Column::date_part(inputs).is_some() { DATE_MARGIN } else { 0.0 };
+    let margin = (MARGIN_FOR_NUMBERS * (end - start)).max(floor);
+    [low.max(start - margin), high.min(end + margin)]
 }
 
 impl Period {

@@ -6,16 +6,16 @@
 //! The answer is a guess if a cell is blank where the training had hardly a blank, if a number is far outside the
 //! training's range, or if the target drifts and the row lies outside the training's period.
 
-use std::cmp::Ordering;
+use std::{cmp::Ordering, collections::BTreeSet};
 
 use super::{RowNote, missing};
 use crate::{
     column::{
         Column,
         moment::Moment,
-        record::{ColumnRecord, Period, limits, range_in_words},
+        record::{ColumnRecord, Period, limits, limits_for_numbers, range_in_words},
     },
-    label::vocabulary::loose_name,
+    label::{targets::Task, vocabulary::loose_name},
     source::hints::Hints,
     text::shown,
 };
@@ -45,19 +45,22 @@ pub struct ColumnDomain<'a> {
 }
 
 impl<'a> ColumnDomain<'a> {
-    /// `count` is the number of the model's numeric columns.
+    /// `count` is the number of the model's numeric columns, and `names` are those of all its columns.
     fn new(
         inputs: &'a [Column],
         record: Option<ColumnRecord>,
         count: usize,
+        names: &BTreeSet<&str>,
         hints: &Hints,
     ) -> Self {
         let mut cells = Vec::new();
         let mut has_own_code = false;
         for item in &hints.declared.missing {
             let (name, cell) = missing::parts(item);
-            let is_own =
-                name.is_some_and(|name| loose_name(name) == loose_name(Column::source(inputs)));
+            let own = Column::source(inputs);
+            let is_own = name.is_some_and(|name| {
+                name == own || (!names.contains(name) && loose_name(name) == loose_name(own))
+            });
             has_own_code |= is_own;
             if (is_own || name.is_none()) && Column::date_part(inputs).is_none() {
                 cells.push(cell.to_owned());
@@ -68,7 +71,10 @@ impl<'a> ColumnDomain<'a> {
         let is_left_to_period = record.is_some()
             && Column::date_part(inputs).is_some_and(|(_, part)| part.is_month_or_day());
         let range = if is_left_to_period { None } else { ColumnRecord::range(record, inputs) };
-        let limits = range.map(|range| limits(inputs, range, count));
+        let mut limits = range.map(|range| limits(inputs, range, count));
+        if hints.task == Some(Task::Regression) {
+            limits = limits.map(|limits| limits_for_numbers(inputs, limits));
+        }
         Self {
             inputs,
             // Without a record, only a code for this very column shows that it had blanks.
@@ -119,13 +125,17 @@ impl<'a> Domain<'a> {
         let count = groups.clone().filter(|column| column[0].text.is_none()).count();
         let period = record.and_then(|record| record.period.clone());
 
+        let mut names = BTreeSet::from_iter(hints.label.as_deref());
+        for inputs in groups.clone() {
+            names.insert(Column::source(inputs));
+        }
         let mut columns = Vec::new();
         for (at, inputs) in groups.enumerate() {
-            let own = record.map(|record| record.columns[at]);
-            columns.push(ColumnDomain {
-                period: period.as_ref().and_then(|period| period.part(inputs)),
-                ..ColumnDomain::new(inputs, own, count, hints)
-            });
+            let mut column =
+                ColumnDomain::new(inputs, record.map(|it| it.columns[at]), count, &names, hints);
+            column.period = period.as_ref().and_then(|period| period.part(inputs));
+            column.knows_blanks &= record.is_none_or(|it| !it.uncertain_blanks.contains(&at));
+            columns.push(column);
         }
         Self { columns, period }
     }
@@ -298,6 +308,23 @@ mod tests {
             let (bytes, note) = Domain::new(&inputs, &hints).encode(&[blank], &[]);
             assert_eq!((bytes, note.in_words()), (vec![128; 5], None));
         }
+    }
+
+    #[test]
+    fn a_code_belongs_to_the_column_of_its_very_name() {
+        let (mut inputs, mut hints) = trained(&[up_to_ten(), up_to_ten()], 1);
+        inputs[1].name = "X0".to_owned();
+        hints.declared.add_missing("X0=0");
+        let domain = Domain::new(&inputs, &hints);
+        assert_eq!([0, 1].map(|at| domain.columns()[at].codes().len()), [0, 1]);
+    }
+
+    #[test]
+    fn a_number_is_a_guess_where_its_input_is_clipped() {
+        let (inputs, mut hints) = trained(&[[up_to_ten(), vec![Some(1000.0)]].concat()], 1);
+        hints.task = Some(Task::Regression);
+        let domain = Domain::new(&inputs, &hints);
+        assert_eq!([9.0, 100.0].map(|x| domain.encode(&[x], &[]).1.is_guess()), [false, true]);
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Records which rows a training had, and marks the new rows that are unlike them.
 
+use std::collections::BTreeSet;
+
 use super::{
     RowNote,
     domain::Domain,
@@ -35,6 +37,18 @@ const BLOCKS: usize = 10;
 const MIN_F_RATIO: f64 = 4.0;
 const MIN_SHARE: f64 = 0.05;
 
+/// A fit on so many tenths of the period, without every fourth row, is tried on those rows and on the later ones.
+const EARLIER_TENTHS: usize = 7;
+const HELD_OUT_STEP: usize = 4;
+
+/// Errors that are this many times as large bring an interval of 90 % below 80 %. They have to be so many standard errors
+/// larger too.
+const LATER_FACTOR: f64 = 1.35;
+const STANDARD_ERRORS: f64 = 3.0;
+
+/// Rows with a blank get no interval if their errors are this many times those of the others.
+const BLANK_FACTOR: f64 = 1.5;
+
 /// A linear fit needs this many rows for each input, and makes this many passes over the inputs.
 const ROWS_PER_INPUT: usize = 4;
 const PASSES: usize = 30;
@@ -63,8 +77,11 @@ pub(super) fn record(
     });
 
     let series = Series { table, encoder: &encoder, inputs, rows: &by_hash };
+    if series.target(by_hash[0]).is_none() {
+        return Ok(Some(DomainRecord { columns, ..DomainRecord::default() }));
+    }
+
     let period = match clock {
-        _ if !by_hash.first().is_some_and(|row| series.target(*row).is_some()) => None,
         Some(clock) => series.period(clock.column, |row| clock.read(&table.sheet, row).ok()),
         None => (0..groups.len())
             .filter(|at| *at == 0 || encoder.position(at - 1) != encoder.position(*at))
@@ -73,7 +90,8 @@ pub(super) fn record(
                 series.period(encoder.position(at), |row| Some(encoder.moment(row, at)?.order()))
             }),
     };
-    Ok(Some(DomainRecord { columns, period }))
+    let uncertain_blanks = series.uncertain_blanks(&columns);
+    Ok(Some(DomainRecord { columns, period, uncertain_blanks }))
 }
 
 /// Adds to the `note` of a row why its answer is a guess, if it is one.
@@ -121,7 +139,7 @@ impl Series<'_> {
 
         let name = &sheet.names()[column];
         let some = timed.iter().step_by(timed.len().div_ceil(MAX_ROWS)).map(|(_, row)| *row);
-        if !drifts(&self.residuals(&Vec::from_iter(some), name)) {
+        if !self.is_drifting(&Vec::from_iter(some), name) {
             return None;
         }
         let ends = [timed[0], timed[timed.len() - 1]].map(|(time, row)| {
@@ -133,15 +151,58 @@ impl Series<'_> {
         Some(Period { column: name.clone(), ends })
     }
 
-    /// What a linear fit on all columns but `time` leaves of the targets of these rows.
-    fn residuals(&self, rows: &[usize], time: &str) -> Vec<f64> {
-        let mut residuals = centred(rows.iter().map(|row| self.target(*row).unwrap_or(0.0)));
+    /// Whether the errors on these rows, which are in the order of the column `time`, say nothing about later ones.
+    fn is_drifting(&self, rows: &[usize], time: &str) -> bool {
+        let is_used = |at: usize, column: &[Column]| {
+            // A part of the time that has come round twice is a season, and no longer tells when a row was.
+            let values = Vec::from_iter(rows.iter().map(|row| self.encoder.value(*row, at)));
+            Column::source(column) != time
+                || values.array_windows().filter(|[a, b]| b < a).count() >= 2
+        };
+        let fit = self.fit(rows, is_used);
+
+        // Inputs that wander too can fit a wandering target by chance, but only on the rows that the fit has seen.
+        let end = rows.len() * EARLIER_TENTHS / 10;
+        let is_held_out = |at: usize| at.is_multiple_of(HELD_OUT_STEP);
+        let residuals = fit.residuals(|at| at < end && !is_held_out(at));
+        let between =
+            Vec::from_iter((0..end).filter(|at| is_held_out(*at)).map(|at| residuals[at]));
+        drifts(&fit.residuals(|_| true)) || are_larger(&residuals[end..], &between)
+    }
+
+    /// The places of the inputs whose blanks are learnt, but leave the target much less certain than a value does.
+    fn uncertain_blanks(&self, columns: &[ColumnRecord]) -> BTreeSet<usize> {
+        let mut places =
+            BTreeSet::from_iter((0..columns.len()).filter(|at| columns[*at].has_blanks()));
+        if places.is_empty() {
+            return places;
+        }
+
+        let rows = &self.rows[..self.rows.len().min(MAX_ROWS)];
+        let residuals = self.fit(rows, |_, _| true).residuals(|_| true);
+        places.retain(|at| {
+            let [blank, filled] = [true, false].map(|is_blank| {
+                let own = rows
+                    .iter()
+                    .zip(&residuals)
+                    .filter(|(row, _)| self.encoder.value(**row, *at).is_none() == is_blank);
+                Vec::from_iter(own.map(|(_, residual)| *residual))
+            });
+            mean_size(&blank) > BLANK_FACTOR * mean_size(&filled)
+        });
+        places
+    }
+
+    /// A fit on the inputs for which `is_used` holds, given their place. It has none if the rows are too few for them.
+    fn fit(&self, rows: &[usize], is_used: impl Fn(usize, &[Column]) -> bool) -> LinearFit {
+        let targets = centred(rows.iter().map(|row| self.target(*row).unwrap_or(0.0)));
+        let mut inputs = vec![vec![1.0; rows.len()]];
         let mut used = Vec::new();
-        for column in Column::grouped(self.inputs) {
-            used.extend(vec![Column::source(column) != time; column.len()]);
+        for (at, column) in Column::grouped(self.inputs).enumerate() {
+            used.extend(vec![is_used(at, column); column.len()]);
         }
         if used.iter().filter(|is_used| **is_used).count() * ROWS_PER_INPUT > rows.len() {
-            return residuals;
+            return LinearFit { inputs, targets };
         }
 
         let mut bytes = Vec::new();
@@ -150,10 +211,25 @@ impl Series<'_> {
         }
         let input =
             |at: usize| centred(bytes[at..].iter().step_by(used.len()).map(|it| f64::from(*it)));
-        let inputs = Vec::from_iter((0..used.len()).filter(|at| used[*at]).map(input));
+        inputs.extend((0..used.len()).filter(|at| used[*at]).map(input));
+        LinearFit { inputs, targets }
+    }
+}
 
-        // Coordinate descent.
-        for input in inputs.iter().cycle().take(PASSES * inputs.len()) {
+/// Each input has a number for each target.
+struct LinearFit {
+    inputs: Vec<Vec<f64>>,
+    targets: Vec<f64>,
+}
+
+impl LinearFit {
+    /// What is left of all targets, after coordinate descent on the rows at the places for which `is_fitted` holds.
+    fn residuals(&self, is_fitted: impl Fn(usize) -> bool) -> Vec<f64> {
+        let fitted = Vec::from_iter((0..self.targets.len()).filter(|at| is_fitted(*at)));
+        let dot =
+            |one: &[f64], other: &[f64]| fitted.iter().map(|at| one[*at] * other[*at]).sum::<f64>();
+        let mut residuals = self.targets.clone();
+        for input in self.inputs.iter().cycle().take(PASSES * self.inputs.len()) {
             let slope = dot(input, &residuals) / dot(input, input).max(f64::MIN_POSITIVE);
             for (residual, value) in residuals.iter_mut().zip(input) {
                 *residual -= slope * value;
@@ -161,6 +237,16 @@ impl Series<'_> {
         }
         residuals
     }
+}
+
+fn mean_size(errors: &[f64]) -> f64 {
+    errors.iter().map(|error| error.abs()).sum::<f64>() / errors.len() as f64
+}
+
+/// Whether the `later` errors are too large for an interval that fits the `usual` ones, and not by chance.
+fn are_larger(later: &[f64], usual: &[f64]) -> bool {
+    let chance = (1.0 / later.len() as f64 + 1.0 / usual.len() as f64).sqrt();
+    mean_size(later) > LATER_FACTOR.max(1.0 + STANDARD_ERRORS * chance) * mean_size(usual)
 }
 
 fn centred(numbers: impl ExactSizeIterator<Item = f64> + Clone) -> Vec<f64> {

@@ -40,6 +40,8 @@ pub(in crate::formats::table) struct Moments {
     column: usize,
     notation: DatePart,
     zone: Option<TimeZone>,
+    /// Whether the training is known to have had times of day.
+    has_times: bool,
     /// The units in a second, if the column has Unix times.
     unix_unit: Option<f64>,
 }
@@ -48,7 +50,16 @@ impl Moments {
     /// For a training table. Also returns the zone of its times, if it has any.
     pub(super) fn detect(sheet: &Sheet, column: usize, notation: DatePart) -> (Self, Option<Zone>) {
         let zone = zone_of(sheet, column, notation);
-        (Self { column, notation, zone: zone.as_ref().and_then(open), unix_unit: None }, zone)
+        (
+            Self {
+                column,
+                notation,
+                zone: zone.as_ref().and_then(open),
+                has_times: zone.is_some(),
+                unix_unit: None,
+            },
+            zone,
+        )
     }
 
     /// For the `inputs` of a model that come from the column `name`, among them `part`.
@@ -62,7 +73,13 @@ impl Moments {
         let notation = part.in_order(date_order(sheet, column, (name, part), hints)?);
         let zone = hints.columns.zones.get(name);
         let unix_unit = unix_unit(sheet, column);
-        let moments = Self { column, notation, zone: zone.and_then(open), unix_unit };
+        let moments = Self {
+            column,
+            notation,
+            zone: zone.and_then(open),
+            has_times: zone.is_some(),
+            unix_unit,
+        };
 
         let mut parts = Column::grouped(inputs).filter_map(Column::date_part);
         let reads_hour = parts.any(|(_, part)| part.is_hour());
@@ -102,6 +119,7 @@ impl Moments {
 
     pub(in crate::formats::table) fn at(&self, sheet: &Sheet, row: usize) -> Option<Moment> {
         let moment = self.as_written(sheet, row)?;
+        let moment = if self.has_times { moment.or_midnight() } else { moment };
         Some(self.zone.as_ref().map_or(moment, |zone| moment.in_zone(zone)))
     }
 

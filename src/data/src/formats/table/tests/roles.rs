@@ -76,7 +76,8 @@ fn a_counter_without_a_name_is_dropped_unless_it_predicts_the_target() {
 
 #[test]
 fn a_series_is_tested_on_its_latest_rows() {
-    let stamps: [(&str, fn(usize) -> String); 3] = [
+    type Stamp = fn(usize) -> String;
+    let stamps: [(&str, Stamp); 3] = [
         ("date", |at| format!("{}-{:02}-01", 2000 + at / 12, at % 12 + 1)),
         ("year", |at| (1800 + at).to_string()),
         ("logged", |at| (1_700_000_000 + at * 60).to_string()),
