@@ -40,7 +40,7 @@ impl EarlierSweeps {
 /// The id of a spec without what only one of the versions records, and no checkpoint depends on.
 fn key(spec: &Spec) -> Hash {
     let mut plain = spec.clone().without_samples();
-    plain.form.conventions.edit(|details| {
+    plain.edit(|details| {
         details.columns = ColumnFacts::default();
         details.domain = None;
         details.answers_as_scored = false;

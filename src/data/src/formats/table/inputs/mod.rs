@@ -77,19 +77,7 @@ pub(super) fn fit(
 ) -> Result<(Vec<Column>, Unused), DataError> {
     let sheet = &table.sheet;
     let label = table.column;
-    let ignored = hints.ignored.iter().map(|name| sheet.column(name));
-    let mut unused = table.unused.clone();
-    unused.extend(group.map(|column| (column, "it names groups of rows")));
-    for column in ignored {
-        unused.insert(column?, "--ignore");
-    }
-
-    for column in
-        (0..sheet.names().len()).filter(|at| !table.is_target(*at) && !unused.contains_key(at))
-    {
-        check_numbers(table, column, hints)?;
-    }
-
+    let unused = set_aside(table, group, hints)?;
     if !hints.is_detailed {
         // Federated machines publish their scales, and a range is the cell of a single row.
         if !hints.is_federated
@@ -151,6 +139,26 @@ pub(super) fn fit(
         detail.words = detail.words * 3 / 4;
     }
     Ok((inputs, unused))
+}
+
+/// The columns that are no inputs, whatever they hold. Fails if the role of another is in doubt.
+fn set_aside(
+    table: &LabelledRows,
+    group: Option<usize>,
+    hints: &Hints,
+) -> Result<Unused, DataError> {
+    let mut unused = table.unused.clone();
+    unused.extend(group.map(|column| (column, "it names groups of rows")));
+    for name in &hints.ignored {
+        unused.insert(table.sheet.column(name)?, "--ignore");
+    }
+
+    for column in 0..table.sheet.names().len() {
+        if !table.is_target(column) && !unused.contains_key(&column) {
+            check_numbers(table, column, hints)?;
+        }
+    }
+    Ok(unused)
 }
 
 /// Fails if a column lacks the numbers that the user has announced, or if it is in doubt whether they are an input.

@@ -244,6 +244,25 @@ impl<'a> Objects<'a> {
         Ok(new)
     }
 
+    /// Fails if a flat column would be guessed as the label, while that may lie in a nested object.
+    fn check_hidden(&self, header: &[String]) -> Result<(), DataError> {
+        let expected = self.expected;
+        let is_label_open =
+            expected.targets.is_empty() && !expected.is_question && !expected.is_list;
+        if let Some(path) = &self.hidden
+            && is_label_open
+            && !header.iter().any(|name| may_name_label(name))
+        {
+            let reason = format!(
+                "`{}` lies in a nested object, which is not read, so it is not clear which column is the label; flatten \
+                 the rows, as pandas' json_normalize does, or name a flat column with --target COLUMN",
+                shown(path)
+            );
+            return Err(refused(self.file, reason));
+        }
+        Ok(())
+    }
+
     fn finish(mut self) -> Result<Parsed, DataError> {
         let expected = self.expected;
         let keeps_types = !expected.is_untyped;
@@ -296,20 +315,7 @@ impl<'a> Objects<'a> {
             return Err(refused(self.file, reason));
         }
 
-        let is_label_open =
-            expected.targets.is_empty() && !expected.is_question && !expected.is_list;
-        if let Some(path) = &self.hidden
-            && is_label_open
-            && !header.iter().any(|name| may_name_label(name))
-        {
-            let reason = format!(
-                "`{}` lies in a nested object, which is not read, so it is not clear which column is the label; flatten \
-                 the rows, as pandas' json_normalize does, or name a flat column with --target COLUMN",
-                shown(path)
-            );
-            return Err(refused(self.file, reason));
-        }
-
+        self.check_hidden(&header)?;
         if self.order.is_empty() {
             return Err(refused(self.file, format!("it is JSON without rows; {FLAT_ROWS}")));
         }
