@@ -43,6 +43,10 @@ fn helpers_compute_features_and_a_kill_changes_nothing() {
     wait_for_note(&mut doomed, "computing the features");
     doomed.signal("-KILL");
 
+    // On busy cores, all features take longer than one wait may.
+    owner.wait_for("half of the features", |event| {
+        event["done"].as_u64() >= Some(350) && event["stage"] == "features"
+    });
     let shares = wait_for_note(&mut owner, "computed the features");
     assert!(shares.contains("helper those of") && shares.contains("it checked"), "{shares}");
     wait_for_note(&mut helper, "this machine computed the features");
