@@ -136,7 +136,7 @@ pub(crate) fn limits(inputs: &[Column], [low, high]: [f64; 2], count: usize) -> 
     };
 
     let [least, most] = MARGINS;
-    let floor = if Column::date_part(inputs).is_some() { DATE_MARGIN } else { 0.0 };
+    let floor = min_margin(inputs);
     let [below, above] = tails.map(|tail| {
         let share = (tail * tail * (count as f64).sqrt() / 2.0).clamp(least, most);
         (share * width).max(floor)
@@ -147,9 +147,13 @@ pub(crate) fn limits(inputs: &[Column], [low, high]: [f64; 2], count: usize) -> 
 /// The limits within which a learnt number still follows a column. A standardised one is clipped before its extremes.
 pub(crate) fn limits_for_numbers(inputs: &[Column], [low, high]: [f64; 2]) -> [f64; 2] {
     let (start, end) = Column::training_range(inputs).into_inner();
-    let floor = if Column::date_part(inputs).is_some() { DATE_MARGIN } else { 0.0 };
+    let floor = min_margin(inputs);
     let margin = (MARGIN_FOR_NUMBERS * (end - start)).max(floor);
     [low.max(start - margin), high.min(end + margin)]
+}
+
+fn min_margin(inputs: &[Column]) -> f64 {
+    if Column::date_part(inputs).is_some() { DATE_MARGIN } else { 0.0 }
 }
 
 impl Period {

@@ -68,9 +68,14 @@ pub(crate) fn is_subject(name: &str) -> bool {
     endings.filter_map(|ending| name.strip_suffix(ending)).any(|stem| has_word(SUBJECTS, stem))
 }
 
+/// Whether the last word of a name is in the `list`.
+pub(crate) fn ends_in(name: &str, list: &str) -> bool {
+    words(name).last().is_some_and(|word| has_word(list, word))
+}
+
 /// Whether this is a name such as `comment` or `review text`.
 pub(crate) fn announces_text(name: &str) -> bool {
-    words(name).last().is_some_and(|word| has_word(TEXT_HEADERS, word))
+    ends_in(name, TEXT_HEADERS)
 }
 
 pub(crate) fn is_total(cell: &str) -> bool {
@@ -146,6 +151,5 @@ pub(crate) fn list_rank(header: &str) -> Option<usize> {
 
 /// Whether labels often have this name, although inputs may too.
 pub(crate) fn may_name_label(name: &str) -> bool {
-    label_rank(name).or_else(|| list_rank(name)).is_some()
-        || words(name).last().is_some_and(|word| has_word(TEXT_LABELS, word))
+    label_rank(name).or_else(|| list_rank(name)).is_some() || ends_in(name, TEXT_LABELS)
 }

@@ -154,10 +154,12 @@ impl Series<'_> {
     /// Whether the errors on these rows, which are in the order of the column `time`, say nothing about later ones.
     fn is_drifting(&self, rows: &[usize], time: &str) -> bool {
         let is_used = |at: usize, column: &[Column]| {
+            if Column::source(column) != time {
+                return true;
+            }
             // A part of the time that has come round twice is a season, and no longer tells when a row was.
             let values = Vec::from_iter(rows.iter().map(|row| self.encoder.value(*row, at)));
-            Column::source(column) != time
-                || values.array_windows().filter(|[a, b]| b < a).count() >= 2
+            values.array_windows().filter(|[a, b]| b < a).count() >= 2
         };
         let fit = self.fit(rows, is_used);
 

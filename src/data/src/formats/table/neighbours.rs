@@ -13,7 +13,7 @@ use super::{
     time::{Clock, unix_unit},
 };
 use crate::{
-    label::collector::SampleTarget,
+    label::{collector::SampleTarget, vocabulary::ends_in},
     source::{choices::GroupBy, hints::Hints, remark::Remark},
     split::division::{
         seen::Identity,
@@ -88,15 +88,15 @@ pub(super) fn separate(
     let clocks = Vec::from_iter(others.map(|column| Clock::new(table, column, hints)));
     let mut time = targets.time(&clocks);
 
-    let is_input = |clock: &&Clock| {
-        let column = clock.column;
-        !is_row_id(sheet, column)
-            && !table.unused.contains_key(&column)
-            && hints.ignored.iter().all(|name| sheet.find(name) != Some(column))
-    };
-    let inputs = Vec::from_iter(clocks.iter().filter(is_input).take(MAX_REASONS));
     let may_regroup = grouping.subject.is_none() && hints.group_by.is_none();
     if time.is_none() && may_regroup {
+        let is_input = |clock: &&Clock| {
+            let column = clock.column;
+            !is_row_id(sheet, column)
+                && !table.unused.contains_key(&column)
+                && hints.ignored.iter().all(|name| sheet.find(name) != Some(column))
+        };
+        let inputs = Vec::from_iter(clocks.iter().filter(is_input).take(MAX_REASONS));
         if targets.follows(&targets.in_file, &inputs)
             && !targets.has_copies_side_by_side()
             && sheet.find(NEIGHBOURS).is_none()
@@ -178,8 +178,7 @@ impl<'a> Targets<'a> {
         dates.retain(|clock| {
             clock.has_days(sheet) && !name(clock).iter().any(|word| has_word(BIRTH_NAMES, word))
         });
-        let is_named =
-            |clock: &Clock| name(clock).last().is_some_and(|word| has_word(TIME_NAMES, word));
+        let is_named = |clock: &Clock| ends_in(&sheet.names()[clock.column], TIME_NAMES);
         let numbers = others.iter().copied().filter(|clock| {
             is_named(clock) || self.is_in_order(clock) || unix_unit(sheet, clock.column).is_some()
         });

@@ -26,7 +26,7 @@ pub(super) fn names(
     }
 
     let widths = filled_width(table)..=table.header.len();
-    let only_inputs =
+    let mut only_inputs =
         Vec::from_iter(Column::by_source(inputs).map(|own| Column::source(own).to_owned()));
     let Some((all, targets)) = &expected.layout else {
         return Ok(if widths.contains(&only_inputs.len()) { only_inputs } else { Vec::new() });
@@ -37,7 +37,6 @@ pub(super) fn names(
     let numbers = (1..=all).map(|number| number.to_string());
     let without_target = Vec::from_iter(numbers.clone().filter(|name| !targets.contains(name)));
     // Inputs of free text come last in a model, wherever their columns stood.
-    let mut only_inputs = only_inputs;
     only_inputs.sort_by_key(|name| name.parse::<usize>().ok());
 
     let mut layouts = vec![numbers.collect(), without_target, only_inputs];

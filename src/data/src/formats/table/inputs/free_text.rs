@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::{
     column::dates::DatePart,
-    label::vocabulary::{announces_text, count_filled, is_id},
-    text::{has_word, is_unspaced, words},
+    label::vocabulary::{announces_text, count_filled, ends_in, is_id},
+    text::is_unspaced,
 };
 
 /// Cells that are examined, and characters of each.
@@ -122,7 +122,7 @@ impl Wording {
 
     pub(super) fn is_text(&self, name: &str) -> bool {
         let Self { mean, is_varied, distinct, are_phrases } = *self;
-        if is_id(name) || words(name).last().is_some_and(|word| has_word(OTHER_HEADERS, word)) {
+        if is_id(name) || ends_in(name, OTHER_HEADERS) {
             mean >= PROSE_WORDS && are_phrases && is_varied
         } else if mean >= SENTENCE_WORDS || (announces_text(name) && are_phrases) {
             is_varied || distinct >= MIN_SENTENCES

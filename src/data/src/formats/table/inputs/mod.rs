@@ -290,7 +290,7 @@ fn profiles(sheet: &Sheet, column: usize, rows: &Sample<'_>, hints: &Hints) -> F
             .filter(|_| !hints.is_untyped && !fits_categories(sheet, column, &rows.some))
     });
     if let (Some(parts), false) = (parts, are_codes) {
-        let (reader, _) = Moments::detect(sheet, column, parts[0]);
+        let reader = Moments::detect(sheet, column, parts[0]);
         let moments = Vec::from_iter(rows.some.iter().filter_map(|&row| reader.at(sheet, row)));
         let profiles = Vec::from_iter(parts.into_iter().filter_map(|part| {
             let numbers = moments.iter().filter_map(|moment| part.of(*moment));

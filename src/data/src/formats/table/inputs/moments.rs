@@ -47,19 +47,13 @@ pub(in crate::formats::table) struct Moments {
 }
 
 impl Moments {
-    /// For a training table. Also returns the zone of its times, if it has any.
-    pub(super) fn detect(sheet: &Sheet, column: usize, notation: DatePart) -> (Self, Option<Zone>) {
-        let zone = zone_of(sheet, column, notation);
-        (
-            Self {
-                column,
-                notation,
-                zone: zone.as_ref().and_then(open),
-                has_times: zone.is_some(),
-                unix_unit: None,
-            },
-            zone,
-        )
+    /// For a training table.
+    pub(super) fn detect(sheet: &Sheet, column: usize, notation: DatePart) -> Self {
+        Self::new(column, notation, zone_of(sheet, column, notation).as_ref(), None)
+    }
+
+    fn new(column: usize, notation: DatePart, zone: Option<&Zone>, unix_unit: Option<f64>) -> Self {
+        Self { column, notation, zone: zone.and_then(open), has_times: zone.is_some(), unix_unit }
     }
 
     /// For the `inputs` of a model that come from the column `name`, among them `part`.
@@ -72,14 +66,7 @@ impl Moments {
     ) -> Result<Self, DataError> {
         let notation = part.in_order(date_order(sheet, column, (name, part), hints)?);
         let zone = hints.columns.zones.get(name);
-        let unix_unit = unix_unit(sheet, column);
-        let moments = Self {
-            column,
-            notation,
-            zone: zone.and_then(open),
-            has_times: zone.is_some(),
-            unix_unit,
-        };
+        let moments = Self::new(column, notation, zone, unix_unit(sheet, column));
 
         let mut parts = Column::grouped(inputs).filter_map(Column::date_part);
         let reads_hour = parts.any(|(_, part)| part.is_hour());
@@ -170,7 +157,8 @@ fn open(zone: &Zone) -> Option<TimeZone> {
     }
 }
 
-fn zone_of(sheet: &Sheet, column: usize, notation: DatePart) -> Option<Zone> {
+/// The zone of a column's times; `None` if it has only dates.
+pub(super) fn zone_of(sheet: &Sheet, column: usize, notation: DatePart) -> Option<Zone> {
     if let Some(name) = sheet.declared_zone(column) {
         return Some(Zone::Named(name.to_owned()));
     }

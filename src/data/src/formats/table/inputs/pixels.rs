@@ -32,10 +32,7 @@ pub(super) fn inputs(
         let is_level = |level: &f64| {
             (0.0..=1.0).contains(level) || ((0.0..=WHITE).contains(level) && level.fract() == 0.0)
         };
-        if sheet.is_categorical(column)
-            || sheet.is_named_categorical(column)
-            || !levels.iter().all(is_level)
-        {
+        if sheet.is_categorical(column) || !levels.iter().all(is_level) {
             return None;
         }
         inputs.push(Column::of_range(&sheet.names()[column], &levels, WHITE)?);

@@ -4,7 +4,7 @@
 
 use super::{
     categories::Categories,
-    moments::{Moments, has_dots},
+    moments::{has_dots, zone_of},
 };
 use crate::{
     column::{Column, dates::OrderEvidence},
@@ -44,7 +44,7 @@ pub(in crate::formats::table) fn record(
         let Some((_, part)) = Column::grouped(source).next().and_then(Column::date_part) else {
             continue;
         };
-        if let (_, Some(zone)) = Moments::detect(sheet, column, part) {
+        if let Some(zone) = zone_of(sheet, column, part) {
             details.columns.zones.insert(name.to_owned(), zone);
         }
         match OrderEvidence::of(sheet.cells(column)) {
