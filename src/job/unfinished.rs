@@ -158,7 +158,7 @@ impl<'a> UnfinishedRuns<'a> {
         if self.is_chosen {
             return Ok(local_data(self.env, &spec.data)?.map_or(Samples::None, Samples::InCache));
         }
-        if !self.is_read_in_another_way(spec) {
+        if !self.has_only_reader_changed(spec) {
             // Before tables were typed, their rows had another order, so no id can show that a copied file is the same.
             let is_untyped = !spec.form.table.is_empty() && !spec.extensions().is_typed;
             return Ok(match read {
@@ -197,7 +197,7 @@ impl<'a> UnfinishedRuns<'a> {
 
     /// Whether another version began the run with these very flags, and no file has been touched since. This version
     /// would read the run's own files as before, so for its runs other samples mean other files.
-    fn is_read_in_another_way(&self, spec: &Spec) -> bool {
+    fn has_only_reader_changed(&self, spec: &Spec) -> bool {
         let Some(path) =
             self.config.source().ok().as_ref().and_then(Source::path).map(Path::to_owned)
         else {

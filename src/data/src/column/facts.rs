@@ -36,7 +36,7 @@ pub(crate) enum Zone {
     Unstated,
     /// Each cell has the local time of its own place.
     Several,
-    /// All cells have this many seconds more than UTC. In other months, their place may have had another offset.
+    /// All cells have this UTC offset. It may not hold in other months, because of daylight saving time.
     Offset {
         seconds: i32,
         /// A bit for each month that occurred, from the second lowest on.

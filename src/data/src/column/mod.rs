@@ -212,7 +212,7 @@ impl Column {
     }
 
     /// Whether the inputs of a numeric column were fitted to nothing but 0 and 1.
-    pub(crate) fn are_of_bits(column: &[Self]) -> bool {
+    pub(crate) fn is_binary(column: &[Self]) -> bool {
         match column {
             [low, high] => (low.mean, high.mean) == (0.25, 0.75),
             // No other numbers from 0 to 1 with this mean vary as much.

@@ -13,8 +13,8 @@ const LEARNT_BLANKS: [usize; 2] = [5, 20];
 /// The least and the greatest distance from the training's range that is still near, as shares of that range.
 const MARGINS: [f64; 2] = [0.05, 0.5];
 
-/// A learnt number stays where it was at the end of the range, so its interval soon fails beyond that.
-const MARGIN_FOR_NUMBERS: f64 = 0.15;
+/// A regression is flat beyond the training's range, so its intervals soon lose their coverage there.
+const REGRESSION_MARGIN: f64 = 0.15;
 
 /// A standardised column whose extreme is this many deviations from its mean counts as all tail.
 const TAIL_DEVIATIONS: f64 = 6.0;
@@ -144,11 +144,11 @@ pub(crate) fn limits(inputs: &[Column], [low, high]: [f64; 2], count: usize) -> 
     [low - below, high + above]
 }
 
-/// The limits within which a learnt number still follows a column. A standardised one is clipped before its extremes.
-pub(crate) fn limits_for_numbers(inputs: &[Column], [low, high]: [f64; 2]) -> [f64; 2] {
+/// Narrows the limits to where a regression still responds to the column. A standardised column is clipped before its extremes.
+pub(crate) fn regression_limits(inputs: &[Column], [low, high]: [f64; 2]) -> [f64; 2] {
     let (start, end) = Column::training_range(inputs).into_inner();
     let floor = min_margin(inputs);
-    let margin = (MARGIN_FOR_NUMBERS * (end - start)).max(floor);
+    let margin = (REGRESSION_MARGIN * (end - start)).max(floor);
     [low.max(start - margin), high.min(end + margin)]
 }
 

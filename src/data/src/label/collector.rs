@@ -151,7 +151,7 @@ impl Collector {
         Ok(())
     }
 
-    /// Warnings about the targets of `column`, which has this form. Fails if they may be unknown ones.
+    /// Warnings about the targets of `column`, which has this form. Fails if a code or a run of blanks may mean "missing".
     pub(crate) fn doubts(
         &self,
         form: &TargetForm,

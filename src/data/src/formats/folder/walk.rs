@@ -8,7 +8,7 @@ use super::{
     file_names::{UnusedFiles, is_list},
     layout::{
         self, Layout, Member, VARIANTS,
-        unlabelled::{has_opposite, is_unlabelled},
+        unlabelled::{is_class_among, is_unlabelled},
         variants,
     },
     listing::{Inventory, ListedFile, Seen, Survey},
@@ -263,7 +263,7 @@ impl<'a> Walk<'a> {
                 let is_named = name == UNSURE_FOLDER
                     || (may_lack_labels
                         && is_unlabelled(&entry.name)
-                        && !has_opposite(&entry.name, &names));
+                        && !is_class_among(&entry.name, &names));
                 entry.kind == Kind::Folder && is_named && !hints.classes.contains(&name)
             });
             found.extend(unlabelled.map(|member| member.entry.name));

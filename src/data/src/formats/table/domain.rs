@@ -13,7 +13,7 @@ use crate::{
     column::{
         Column,
         moment::Moment,
-        record::{ColumnRecord, Period, limits, limits_for_numbers, range_in_words},
+        record::{ColumnRecord, Period, limits, range_in_words, regression_limits},
     },
     label::{targets::Task, vocabulary::loose_name},
     source::hints::Hints,
@@ -73,7 +73,7 @@ impl<'a> ColumnDomain<'a> {
         let range = if is_left_to_period { None } else { ColumnRecord::range(record, inputs) };
         let mut limits = range.map(|range| limits(inputs, range, count));
         if hints.task == Some(Task::Regression) {
-            limits = limits.map(|limits| limits_for_numbers(inputs, limits));
+            limits = limits.map(|limits| regression_limits(inputs, limits));
         }
         Self {
             inputs,

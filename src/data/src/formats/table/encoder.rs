@@ -96,7 +96,7 @@ fn number_in(
         return Some(scale.apply(number));
     }
     // Among other numbers, `T` may stand for a trace.
-    Column::are_of_bits(inputs).then(|| yes_or_no(sheet.cell(row, column)))?.map(f64::from)
+    Column::is_binary(inputs).then(|| yes_or_no(sheet.cell(row, column)))?.map(f64::from)
 }
 
 impl EncodedColumn<'_> {

@@ -190,7 +190,7 @@ impl Series<'_> {
                     .filter(|(row, _)| self.encoder.value(**row, *at).is_none() == is_blank);
                 Vec::from_iter(own.map(|(_, residual)| *residual))
             });
-            mean_size(&blank) > BLANK_FACTOR * mean_size(&filled)
+            mean_absolute_error(&blank) > BLANK_FACTOR * mean_absolute_error(&filled)
         });
         places
     }
@@ -241,14 +241,15 @@ impl LinearFit {
     }
 }
 
-fn mean_size(errors: &[f64]) -> f64 {
+fn mean_absolute_error(errors: &[f64]) -> f64 {
     errors.iter().map(|error| error.abs()).sum::<f64>() / errors.len() as f64
 }
 
 /// Whether the `later` errors are too large for an interval that fits the `usual` ones, and not by chance.
 fn are_larger(later: &[f64], usual: &[f64]) -> bool {
     let chance = (1.0 / later.len() as f64 + 1.0 / usual.len() as f64).sqrt();
-    mean_size(later) > LATER_FACTOR.max(1.0 + STANDARD_ERRORS * chance) * mean_size(usual)
+    mean_absolute_error(later)
+        > LATER_FACTOR.max(1.0 + STANDARD_ERRORS * chance) * mean_absolute_error(usual)
 }
 
 fn centred(numbers: impl ExactSizeIterator<Item = f64> + Clone) -> Vec<f64> {

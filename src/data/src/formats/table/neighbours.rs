@@ -49,9 +49,12 @@ const NEAR: f64 = 0.6;
 const WANDERING: f64 = 0.75;
 const FAR_ROWS: usize = 8;
 
-/// In a random walk, doubling the distance makes the miss 1.4 times as large. It stays the same for noise, and becomes four
+/// In a random walk, doubling the distance makes the interpolation error 1.4 times as large. It stays the same for noise, and becomes four
 /// times as large for a curve. These are the factors from 1 row to 2, and from 2 to [`FAR_ROWS`].
 const WALK_FACTORS: [RangeInclusive<f64>; 2] = [1.15..=2.0, 1.3..=3.5];
+
+/// Interpolation errors below this share of a random pair's difference come from rounding, not from noise.
+const ROUNDING_ERROR: f64 = 1e-6;
 
 /// Pairs of random rows that have to differ, so that a rare class proves nothing by chance.
 const MIN_DIFFERENT: usize = 30;
@@ -198,7 +201,7 @@ impl<'a> Targets<'a> {
                     order
                 });
                 self.is_nearer(&in_time, &at_random)
-                    && (clock.has_dates() || self.runs_with(&in_time, clock, is_named(clock)))
+                    && (clock.has_dates() || self.is_time_axis(&in_time, clock, is_named(clock)))
             })
         })
     }
@@ -281,7 +284,7 @@ impl<'a> Targets<'a> {
     }
 
     /// Whether the numbers of a clock are times for the target, rather than a measurement that it follows, such as a dose.
-    fn runs_with(&self, order: &[usize], clock: &Clock, is_named: bool) -> bool {
+    fn is_time_axis(&self, order: &[usize], clock: &Clock, is_named: bool) -> bool {
         let sheet = &self.table.sheet;
         if self.kinds > 0 {
             let looks_like_time = is_named || unix_unit(sheet, clock.column).is_some();
@@ -303,8 +306,7 @@ impl<'a> Targets<'a> {
             each.sum::<f64>() / order.len().saturating_sub(2 * distance) as f64
         });
 
-        // Without any noise, the misses are rounding errors.
-        let is_exact = far < 1e-6 * self.mean_step(&self.at_random).0;
+        let is_exact = far < ROUNDING_ERROR * self.mean_step(&self.at_random).0;
         let is_walk =
             WALK_FACTORS[0].contains(&(second / next)) && WALK_FACTORS[1].contains(&(far / second));
         advances * 2 > order.len() && !is_exact && (is_walk || (is_named && next < WANDERING * far))

@@ -6,6 +6,7 @@ use super::sheet::Sheet;
 
 /// The blocks that a table is cut into, at least.
 const MIN_BLOCKS: usize = 32;
+const MIN_BLOCK_ROWS: usize = 4;
 
 #[derive(Clone, Copy)]
 pub(super) enum Subject {
@@ -20,7 +21,7 @@ pub(super) enum Subject {
 impl Subject {
     pub(super) fn blocks_of(sheet: &Sheet) -> Self {
         // A power of two keeps the blocks as they are when a few rows are added.
-        let rows = (sheet.all_rows() / (2 * MIN_BLOCKS)).next_power_of_two().max(4);
+        let rows = (sheet.all_rows() / (2 * MIN_BLOCKS)).next_power_of_two().max(MIN_BLOCK_ROWS);
         Self::Block { rows, by_line: sheet.is_sample() }
     }
 

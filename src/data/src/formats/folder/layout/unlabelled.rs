@@ -21,8 +21,8 @@ pub fn is_unlabelled(name: &[u8]) -> bool {
     has_word(NAMES, &key(name))
 }
 
-/// Whether one of the `others` is its opposite. Beside `sorted`, `unsorted` is a class.
-pub(in crate::formats::folder) fn has_opposite(name: &[u8], others: &[Vec<u8>]) -> bool {
+/// Whether the `others` show that such a folder is a class after all, as `sorted` does for `unsorted`.
+pub(in crate::formats::folder) fn is_class_among(name: &[u8], others: &[Vec<u8>]) -> bool {
     let own = key(name);
     let negations = ["un", "not", "non", "no"];
     let is_opposite = |other: &&Vec<u8>| {

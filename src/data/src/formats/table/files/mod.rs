@@ -163,7 +163,7 @@ pub(super) fn tables(
     }
     remarks.extend(mark_warning(&filter.marks, &labels));
     let used = Vec::from_iter(test.iter().map(|test| test.sheet.file()).chain([sheet.file()]));
-    remarks.extend(account_of_whole(&contents, &used, hints)?);
+    remarks.extend(check_shards(&contents, &used, hints)?);
     if test.is_none() || !reading.test_only {
         sheet.read_numbers(watch)?;
     }
@@ -173,7 +173,7 @@ pub(super) fn tables(
 }
 
 /// Remarks on the files. Fails if a folder to learn from lacks shards, as after an interrupted download.
-fn account_of_whole(
+fn check_shards(
     contents: &Contents<'_>,
     used: &[&Path],
     hints: &Hints,
