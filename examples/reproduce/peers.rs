@@ -42,7 +42,7 @@ impl Federation {
     }
 
     /// The samples of each peer.
-    fn samples(self, labels: &[u8], seed: u64) -> Vec<Vec<u32>> {
+    fn samples(self, labels: &[ffp2p::ff::Label], seed: u64) -> Vec<Vec<u32>> {
         let peers = self.peers.max(1);
         let n = labels.len() as u32;
         match self.split {
@@ -65,7 +65,7 @@ impl Federation {
     /// The schedule of each peer.
     pub(crate) fn schedules(self, run: &Run) -> Result<Vec<Schedule>, BatchSizeError> {
         let data = &run.data;
-        let parts = self.samples(data.train_labels(), run.spec.network.seed);
+        let parts = self.samples(data.train_split().labels(), run.spec.network.seed);
         let part = |samples: &Vec<u32>| -> Data { data.part(samples, 1) };
         let schedule = |data| Schedule::new(&Run { data, ..run.clone() }, 1);
         parts.iter().map(part).map(schedule).collect()

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use ffp2p_proto::{Plan, RunPlan};
+use ffp2p_proto::RunPlan;
 use ndarray::Array2;
 
 use super::random_starts::RandomStarts;
@@ -14,8 +14,8 @@ use crate::{
     data::{Batches, Data, label::narrowed},
     env::Env,
     ff::{
-        Batch, Fault, FeedbackTable, FirstInput, Label, LinearProbe, Map, Network, NetworkSpec,
-        Shard, ShardState, augment, epoch_order, negative_labels,
+        Batch, Fault, FeedbackTable, Label, LinearProbe, Map, Network, NetworkSpec, Shard,
+        ShardState, augment, epoch_order, negative_labels,
     },
     spec::{Run, Spec, Start, pretrained_of},
 };
@@ -163,11 +163,6 @@ impl Schedule {
         self.spec.run_plan()
     }
 
-    /// See [`Spec::plan`].
-    pub fn plan(&self) -> Plan {
-        self.spec.plan()
-    }
-
     /// Renders the training images of a generated data set, which takes seconds.
     pub fn draw(&self, threads: usize) {
         if self.data.is_drawn() {
@@ -206,11 +201,6 @@ impl Schedule {
             return None;
         }
         Some(held_out.iter().copied().cycle().skip(done * batch_size).take(batch_size).collect())
-    }
-
-    /// As [`Schedule::classes`], as bytes. It is empty with more than 256 classes.
-    pub fn labels(&mut self, step: u64) -> Vec<u8> {
-        narrowed(&self.classes(step), self.spec.network.classes)
     }
 
     /// The right labels of a step.
@@ -256,17 +246,6 @@ impl Schedule {
     /// Number of training samples.
     pub fn samples(&self) -> usize {
         self.data.shape().train as usize
-    }
-
-    /// As [`Schedule::batch`], for up to 256 classes.
-    pub fn first_input(
-        &mut self,
-        step: u64,
-        table: Option<&FeedbackTable>,
-        old: Array2<f32>,
-    ) -> FirstInput {
-        let Batch { pixels, labels, negatives, .. } = self.batch(step, table, old);
-        FirstInput { pixels, labels: narrowed(&labels, self.spec.network.classes), negatives }
     }
 
     /// The first layer's input at a step. `table` supplies adaptive negatives. The memory of `old`

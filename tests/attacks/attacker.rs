@@ -16,7 +16,8 @@ use ffp2p::{
 };
 use ffp2p_net::{BlobSource, Config, Event, Handle, RunInfo, spawn};
 use ffp2p_proto::{
-    BlobRef, Change, Checkpoint, Hash, Heartbeat, Lease, Message, NodeId, Plan, ShardId, Task, Term,
+    BlobRef, Change, Checkpoint, Hash, Heartbeat, Lease, Message, NodeId, RunPlan, ShardId, Task,
+    Term,
 };
 use tokio::sync::mpsc::Receiver;
 
@@ -53,7 +54,7 @@ impl BlobSource for Blobs {
 }
 
 pub(crate) struct Attacker {
-    pub(crate) plan: Plan,
+    pub(crate) plan: RunPlan,
     spec: Spec,
     net: Handle,
     events: Option<Receiver<Event>>,
@@ -77,7 +78,7 @@ impl Attacker {
         let config = Config { run: Some(info), ..crate::support::inside::local("node", peers) };
         let blobs = Arc::new(Blobs::default());
         let (net, events) = spawn(config, Arc::clone(&blobs) as Arc<dyn BlobSource>).await.unwrap();
-        let plan = spec.plan();
+        let plan = spec.run_plan();
         let events = Some(events);
         let leases = HashMap::new();
         let attested = BTreeSet::new();

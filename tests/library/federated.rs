@@ -161,8 +161,10 @@ impl Secrets {
     /// The private data of a machine.
     fn add_machine(&mut self, run: &Run, noted: &Noted) {
         let mut schedule = Schedule::new(run, 1).unwrap();
-        (0..run.spec.network.steps).for_each(|step| self.add(&schedule.labels(step)));
-        self.add(run.data.train_labels());
+        let of_steps = (0..run.spec.network.steps).map(|step| schedule.classes(step));
+        for labels in of_steps.chain([run.data.train_split().labels().to_vec()]) {
+            self.add(&Vec::from_iter(labels.iter().map(|label| *label as u8)));
+        }
         self.add_images(run.data.train(1));
         noted.made.borrow().iter().for_each(|batch| self.add(batch));
     }
@@ -176,7 +178,7 @@ impl Secrets {
 
 /// A run of machines that start together, one of which ends halfway; with everything they sent.
 fn simulate(seed: u64, runs: &[Run], noted: &[Rc<Noted>]) -> (Report, Vec<Sent>) {
-    let mut plan = runs[0].spec.plan();
+    let mut plan = runs[0].spec.run_plan();
     plan.layers.iter_mut().for_each(|layer| layer.step_cost = 2_000);
     let tap = Rc::new(RefCell::new(Vec::new()));
     let mut scenario = Scenario::quiet(seed, plan, MACHINES);
@@ -205,7 +207,7 @@ fn owners(report: &Report) -> Option<Vec<usize>> {
 fn replayed(runs: &[Run], owners: &[usize]) -> Hash {
     let schedule = |machine: usize| Schedule::new(&runs[machine], 1).unwrap();
     let mut training = Sequential::new(runs[0].spec.clone(), schedule(0));
-    let parts = runs[0].spec.plan().recorded_parts() as usize;
+    let parts = runs[0].spec.run_plan().recorded_parts() as usize;
     for (chapter, machines) in owners.chunks(parts).enumerate() {
         training.take_turns(machines.iter().map(|&machine| schedule(machine)));
         training.chapter(chapter as u64, &Inline).unwrap();

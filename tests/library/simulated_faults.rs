@@ -38,7 +38,7 @@ fn tiny(negatives: Negatives, activations: ActivationKind) -> Run {
 fn alone(run: &Run) -> Vec<Hash> {
     let schedule = Schedule::new(run, 1).unwrap();
     let mut training = Sequential::new(run.spec.clone(), schedule);
-    for chapter in 0..run.spec.plan().chapters() {
+    for chapter in 0..run.spec.run_plan().chapters() {
         training.chapter(chapter, &Inline).unwrap();
     }
     let spec = &run.spec.network;
@@ -50,7 +50,7 @@ fn alone(run: &Run) -> Vec<Hash> {
 fn scenario(seed: u64, run: &Run, mathematics: &Rc<Real>) -> Scenario {
     let chance = &mut Rng::new(seed, "rehearsal");
     let mut scenario = Scenario::drawn(seed, 4);
-    scenario.plan = run.spec.plan();
+    scenario.plan = run.spec.run_plan();
     // A step of the plan takes microseconds; of a real one some milliseconds.
     scenario.plan.layers.iter_mut().for_each(|layer| layer.step_cost = chance.between(500, 3_000));
     // And its blobs are some hundred times as large as the stand-in's.

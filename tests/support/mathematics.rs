@@ -6,7 +6,7 @@ use std::{cell::RefCell, collections::BTreeMap};
 
 use ffp2p::{
     ff::{
-        Activations, Buffers, Change, Delta, FirstInput, Inline, Mean, NetworkSpec, Shard,
+        Activations, Batch, Buffers, Change, Delta, Inline, LayerInput, Mean, NetworkSpec, Shard,
         ShardState, concat, decode, encode,
     },
     spec::{Run, checkpoint},
@@ -22,7 +22,7 @@ pub(crate) struct Real {
     plan: RunPlan,
     by_id: Vec<Shard>,
     /// The input of the first layer in each step with each table, once drawn.
-    inputs: RefCell<BTreeMap<(u64, Vec<u8>), FirstInput>>,
+    inputs: RefCell<BTreeMap<(u64, Vec<u8>), Batch>>,
 }
 
 impl Real {
@@ -34,17 +34,13 @@ impl Real {
         Self { schedule: RefCell::new(schedule), spec, plan, by_id, inputs: RefCell::default() }
     }
 
-    fn images(&self, step: u64, feedback: Option<&[u8]>) -> FirstInput {
+    fn images(&self, step: u64, feedback: Option<&[u8]>) -> Batch {
         let mut schedule = self.schedule.borrow_mut();
         let samples = schedule.samples();
         let draw = || {
             let of = self.plan.table_of(ShardId(0), step).unwrap_or_default();
             let read = |bytes| checkpoint::decode_table(bytes, &self.spec, samples, of).unwrap();
-            schedule.first_input(
-                step,
-                feedback.map(read).as_ref(),
-                ndarray::Array2::default((0, 0)),
-            )
+            schedule.batch(step, feedback.map(read).as_ref(), ndarray::Array2::default((0, 0)))
         };
         let key = (step, feedback.unwrap_or_default().to_vec());
         self.inputs.borrow_mut().entry(key).or_insert_with(draw).clone()
@@ -102,10 +98,22 @@ impl Mathematics for Real {
         let mut state = self.state(shard, step, state);
         let buffers = &mut Buffers::default();
         let (handed_on, _) = if shard.layer == 0 {
-            state.train_first(spec, shard, &self.images(step, feedback), buffers, &Inline)
+            state.learn(
+                spec,
+                shard,
+                &LayerInput::from_batch(&self.images(step, feedback)),
+                buffers,
+                &Inline,
+            )
         } else {
-            let labels = self.schedule.borrow_mut().labels(step);
-            state.train(spec, shard, &self.below(shard, inputs), &labels, buffers, &Inline)
+            let labels = self.schedule.borrow_mut().classes(step);
+            state.learn(
+                spec,
+                shard,
+                &LayerInput::from_outputs(&self.below(shard, inputs), &labels),
+                buffers,
+                &Inline,
+            )
         };
         (checkpoint::encode(&state, &self.exact(), shard), encode(&handed_on, spec, shard))
     }
@@ -123,9 +131,23 @@ impl Mathematics for Real {
         let mut state = self.state(shard, self.plan.branch_end(step), state);
         let buffers = &mut Buffers::default();
         let handed_on = if shard.layer == 0 {
-            state.forward_first(spec, shard, step, &self.images(step, feedback), buffers, &Inline)
+            state.outputs(
+                spec,
+                shard,
+                step,
+                &LayerInput::from_batch(&self.images(step, feedback)),
+                buffers,
+                &Inline,
+            )
         } else {
-            state.forward(spec, shard, step, &self.below(shard, inputs), buffers, &Inline)
+            state.outputs(
+                spec,
+                shard,
+                step,
+                &LayerInput::from_outputs(&self.below(shard, inputs), &[]),
+                buffers,
+                &Inline,
+            )
         };
         encode(&handed_on, spec, shard)
     }

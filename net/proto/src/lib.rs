@@ -33,7 +33,6 @@ mod timers;
 #[doc(hidden)]
 pub mod transfer;
 mod turn;
-mod uniform_plan;
 
 pub use config::{
     AUDIT_ALL, Config, MAX_BATCHES_PER_MESSAGE, MAX_CHECKPOINTS_PER_SHARD, MAX_FETCH_BYTES,
@@ -62,4 +61,3 @@ pub use replication::speed_tests::speed_test_len;
 pub use side_work::quick_fit::{FitCommand, FitNews};
 pub use snapshot::{PeerView, ShardView, Snapshot};
 pub use state::State;
-pub use uniform_plan::Plan;

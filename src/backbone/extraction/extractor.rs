@@ -193,7 +193,7 @@ const TIMED: Duration = Duration::from_millis(400);
 pub(crate) struct HelperSpeed {
     pub(crate) seconds_per_photo: f64,
     pub(crate) bytes_per_second: f64,
-    /// What a run may take. Version 0.6 states neither.
+    /// What a run may take.
     pub(crate) disk_bytes: Option<u64>,
     pub(crate) memory_bytes: Option<u64>,
 }

@@ -16,7 +16,6 @@
 //! - `change` merges the branches of a chapter.
 //! - `encoding` converts activations to bytes and back.
 //! - `numerics` has sums, memory and threads; `machine` measures a processor.
-//! - `byte_labels` has the training steps for labels of one byte.
 //!
 //! A network that learns to tell two kinds of images apart:
 //!
@@ -49,7 +48,6 @@
 //! ```
 
 mod backbone;
-mod byte_labels;
 mod change;
 mod encoding;
 mod layer;
@@ -77,7 +75,6 @@ pub use backbone::{
     TextDescription, TextFamily, TextNetwork, Tuning,
 };
 pub use backbone::{FoldedConvolution, ResNet, ResidualBlock};
-pub use byte_labels::{Below, FirstInput};
 pub use change::{Change, Mean, RowFormat, RowKind};
 pub use encoding::{DecodeError, decode, decode_all, encode, encoded_len, round};
 pub use ffp2p_kernels::Kernel;

@@ -233,7 +233,7 @@ impl Model {
         data: &Data,
         workers: &dyn Workers,
     ) -> Result<Array2<f32>, FeaturesError> {
-        let (samples, _) = data.test(1);
+        let samples = data.test(1);
         let own = self.own_probabilities(env, samples, workers);
         let Some(quick) = self.quick_member() else { return Ok(own) };
         let outputs = quick.answer_test_photos(env, &self.spec, data, &mut |_, _| Ok(()))?;

@@ -522,7 +522,9 @@ mod tests {
         let bytes: Vec<Bytes> = shards.iter().zip(network.shards()).map(encode).collect();
         let mut stored = Stored::at(spec, 0, |shard| bytes.get(usize::from(shard.0)).cloned());
         assert_eq!(stored.hash().unwrap().0, *network.model_hash().as_bytes());
-        let (images, labels) = run.data.test(1);
+        let images = run.data.test(1);
+        let labels =
+            &Vec::from_iter(run.data.test_split().labels().iter().map(|label| *label as u8));
         let pixels = gather(images, &(0..300).collect::<Vec<_>>());
         let found = evaluate(&mut stored, &pixels, labels, &Inline).unwrap();
         assert_eq!(found, network.evaluate(&pixels, labels, &Inline));

@@ -1,7 +1,6 @@
 //! The states that the host of an invitation and its members post, as JSON.
 //!
-//! A member's upload replaces its earlier one. Any backbone other than a single float ResNet-18 is posted as
-//! `networks`, and the field `backbone` then holds a placeholder.
+//! A member's upload replaces its earlier one.
 //!
 //! Rule: it is untrusted. Reading checks every bound, and texts are escaped where they are shown.
 
@@ -10,7 +9,7 @@ use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 use bytes::Bytes;
 use ffp2p_net::MachineId;
 use ffp2p_proto::BlobRef;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 use crate::{backbone::feature_upload::MAX_UPLOAD_BYTES, data::BackboneId, project::RoomScores};
 
@@ -60,35 +59,11 @@ pub(crate) struct Round {
 pub(crate) struct HostState {
     pub(crate) classes: Vec<Class>,
     /// Without a side, the first member chooses it.
-    #[serde(flatten, serialize_with = "write_backbone", deserialize_with = "read_backbone")]
     pub(crate) backbone: BackboneId,
     /// By contributor.
     pub(crate) receipts: BTreeMap<String, Receipt>,
     pub(crate) round: Option<Round>,
     pub(crate) has_ended: bool,
-}
-
-/// A member of version 0.3.0 ignores a bulletin whose `backbone` it cannot read, and would never learn why. So it gets
-/// one that it knows, and the receipt for its features tells it to upgrade.
-#[derive(Deserialize, Serialize)]
-struct PostedBackbone {
-    backbone: BackboneId,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    networks: Option<BackboneId>,
-}
-
-fn write_backbone<S: Serializer>(id: &BackboneId, to: S) -> Result<S::Ok, S::Error> {
-    let posted = if id.architecture().is_none() && id.networks().count() == 1 {
-        PostedBackbone { backbone: id.clone(), networks: None }
-    } else {
-        let cheapest = BackboneId::torchvision().with_stages(BackboneId::MIN_SIDE);
-        PostedBackbone { backbone: cheapest, networks: Some(id.clone()) }
-    };
-    posted.serialize(to)
-}
-
-fn read_backbone<'de, D: Deserializer<'de>>(from: D) -> Result<BackboneId, D::Error> {
-    PostedBackbone::deserialize(from).map(|posted| posted.networks.unwrap_or(posted.backbone))
 }
 
 /// What a member posts.
@@ -154,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_of_either_version_can_read_the_backbone() {
+    fn a_pair_of_backbones_reaches_the_members() {
         let backbone = crate::spec::named_weights("resnet18-i8+dinov2").unwrap();
         let state = HostState {
             classes: Vec::new(),
@@ -163,8 +138,6 @@ mod tests {
             round: None,
             has_ended: false,
         };
-        let posted: serde_json::Value = serde_json::from_slice(&encoded(&state)).unwrap();
-        assert!(posted["backbone"].as_object().unwrap().keys().eq(["file", "side", "size"]));
         assert_eq!(HostState::read(&encoded(&state)), Some(state));
     }
 

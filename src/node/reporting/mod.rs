@@ -389,7 +389,7 @@ impl Reporter {
             return;
         }
 
-        // Scripts for 0.2.0 expect this event, and the nodes of one `up` may have checked nothing.
+        // Every node with peers ends with this event, although those of one `up` may have checked nothing.
         if let Some(own) = snapshot.peers.first()
             && own.audits == Audits::default()
         {

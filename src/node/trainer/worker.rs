@@ -490,7 +490,14 @@ impl<'a> Worker<'a> {
         } else {
             let spec = self.schedule.network();
             let input = self.cache.batches(spec, shard, reads)?;
-            state.forward(spec, shard, step, input, buffers, self.gate.pool())
+            state.outputs(
+                spec,
+                shard,
+                step,
+                &LayerInput::from_outputs(input, &[]),
+                buffers,
+                self.gate.pool(),
+            )
         };
         Ok(Some(outputs))
     }

@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::ff::{
-    Encoding, FirstInput, Inline, Key, Network, Objective, Parameter, Purpose, negative_labels,
+    Batch, Encoding, Inline, Key, LayerInput, Network, Objective, Parameter, Purpose,
+    negative_labels,
 };
 
 /// A network of two layers.
@@ -19,20 +20,20 @@ fn tiny(optimizer: Optimizer, shards: usize) -> NetworkSpec {
 }
 
 /// A mini-batch of noise.
-fn batch(spec: &NetworkSpec, step: u64) -> FirstInput {
+fn batch(spec: &NetworkSpec, step: u64) -> Batch {
     let mut stream = Key { epoch: step, ..Key::new(spec.seed, Purpose::Data) }.stream();
     let labels: Vec<u8> = (0..spec.batch_size).map(|at| (at % spec.classes) as u8).collect();
     let samples: Vec<u32> = (0..spec.batch_size as u32).collect();
     let negatives = negative_labels(spec, step, &samples, &labels, None);
     let shape = (spec.batch_size, spec.layers.map(0).values());
     let pixels = Array2::from_shape_simple_fn(shape, || stream.unit());
-    FirstInput::new(spec, pixels, labels, negatives)
+    Batch::new(spec, pixels, labels.into_iter().map(Into::into).collect(), negatives)
 }
 
 fn trained(optimizer: Optimizer, steps: u64) -> Network {
     let mut network = Network::init(tiny(optimizer, 2));
     for step in 0..steps {
-        network.train_step(&batch(network.spec(), step), &Inline);
+        network.learn(&LayerInput::from_batch(&batch(network.spec(), step)), &Inline);
     }
     network
 }
@@ -57,7 +58,7 @@ fn training_resumes_exactly() {
     for optimizer in [Optimizer::Sgd, Optimizer::Adam] {
         let mut stopped = through_bytes(trained(optimizer, 5));
         for step in 5..10 {
-            stopped.train_step(&batch(stopped.spec(), step), &Inline);
+            stopped.learn(&LayerInput::from_batch(&batch(stopped.spec(), step)), &Inline);
         }
         assert_eq!(stopped, trained(optimizer, 10));
     }

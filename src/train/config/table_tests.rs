@@ -106,7 +106,7 @@ fn a_noisy_table_is_stopped_early_and_knows_how_often_it_is_right() {
     for (model, judged) in [(model, judged), long] {
         let run = table.run(&[("epochs", &model.spec.epochs.to_string())]).unwrap();
         assert_eq!(run.spec, model.spec, "the printed flags name the same run");
-        let answers = model.probabilities(run.data.test(1).0, &Inline);
+        let answers = model.probabilities(run.data.test(1), &Inline);
         let confidence = answers.rows().into_iter().map(|row| row[0].max(row[1])).sum::<f32>()
             / answers.nrows() as f32;
         assert!((f64::from(confidence) - accuracy(&judged)).abs() < 0.07, "{confidence}");

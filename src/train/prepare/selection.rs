@@ -67,15 +67,15 @@ pub(crate) fn chooses_epochs(spec: &Spec) -> bool {
     applies(spec) && !spec.form.table.is_empty()
 }
 
-/// Whether such a run gets trials. Commands that spell out a run of version 0.2.0 must still name that run, so its inputs are excluded.
+/// Whether such a run gets trials. Pixels and the simple encoding get none, because they serve published recipes, which fix their own length.
 pub(super) fn applies(spec: &Spec) -> bool {
     // Convolutions answer held-out samples in their own last steps.
     if spec.target().needs_validation() {
         return !spec.network.layers.is_convolutional();
     }
-    let has_new_inputs = Column::are_detailed(&spec.form.table)
+    let has_detailed_inputs = Column::are_detailed(&spec.form.table)
         || spec.form.backbone().is_some_and(|backbone| backbone.side().is_some());
-    has_new_inputs
+    has_detailed_inputs
         && spec.placement != Placement::Federated
         && spec.network.objective == Objective::Softmax
 }

@@ -2,7 +2,7 @@
 //!
 //! Only data dependencies count: a shard's chapters are sequential, and each layer waits for the layer below.
 
-use ffp2p_proto::{Placement, Plan, RunPlan, seats::SPARE_WORKERS};
+use ffp2p_proto::{Placement, RunPlan, seats::SPARE_WORKERS};
 
 use super::MAX_SIMULATED;
 
@@ -14,12 +14,7 @@ pub(crate) const EFFICIENCY: f64 = 0.75;
 
 /// The largest speed-up of machines of these speeds over the first of them alone.
 #[must_use]
-pub fn ceiling(plan: &Plan, speeds: &[f64]) -> f64 {
-    run_ceiling(&plan.clone().into(), speeds)
-}
-
-/// As [`ceiling`], for a plan with all its settings.
-pub(crate) fn run_ceiling(plan: &RunPlan, speeds: &[f64]) -> f64 {
+pub fn ceiling(plan: &RunPlan, speeds: &[f64]) -> f64 {
     let shards: Vec<f64> = plan.shards().map(|shard| plan.cost(shard) as f64).collect();
     let Some(&first) = speeds.first() else { return 1.0 };
     let all: f64 = shards.iter().sum();
@@ -51,13 +46,13 @@ pub(crate) fn run_ceiling(plan: &RunPlan, speeds: &[f64]) -> f64 {
 pub(crate) fn likely_speed_up(plan: &RunPlan, speeds: &[f64]) -> f64 {
     // One fast machine does not shorten the wait for the other branches.
     let mean = speeds.iter().sum::<f64>() / speeds.len() as f64;
-    let of_equals = run_ceiling(plan, &vec![1.0; speeds.len()]);
+    let of_equals = ceiling(plan, &vec![1.0; speeds.len()]);
     (EFFICIENCY * of_equals * mean / speeds[0]).max(1.0)
 }
 
 /// The number of equal machines beyond which more cannot speed a run up, on any network.
 pub(crate) fn useful_machines(plan: &RunPlan) -> usize {
-    let with = |machines| run_ceiling(plan, &[1.0; MAX_SIMULATED][..machines]);
+    let with = |machines| ceiling(plan, &[1.0; MAX_SIMULATED][..machines]);
     let best = (1..=MAX_SIMULATED).map(with).fold(0.0, f64::max);
     (1..MAX_SIMULATED)
         .find(|machines| with(*machines) >= SATURATION * best)
@@ -88,9 +83,9 @@ mod tests {
     use super::*;
     use ffp2p_proto::{Hash, LayerPlan};
 
-    fn plan(placement: Placement, shards: u16) -> Plan {
+    fn plan(placement: Placement, shards: u16) -> RunPlan {
         let layer = LayerPlan { shards, step_cost: 100 };
-        Plan {
+        RunPlan {
             run: Hash([0; 32]),
             layers: vec![layer; 4],
             steps: 1_000_000,
@@ -102,6 +97,8 @@ mod tests {
             feedback: false,
             refreshed: false,
             most_bytes: u64::MAX,
+            first_chapter_steps: None,
+            extra_lag: 0,
         }
     }
 
@@ -121,7 +118,7 @@ mod tests {
 
     #[test]
     fn branches_keep_more_machines_busy() {
-        let plan = Plan { branches: 4, merged: true, ..plan(Placement::AllLayers, 1) };
+        let plan = RunPlan { branches: 4, merged: true, ..plan(Placement::AllLayers, 1) };
         for (nodes, gains) in [(1, 1.0), (4, 4.0), (16, 16.0), (64, 16.0)] {
             let found = ceiling(&plan, &vec![5.0; nodes]);
             assert!((found / gains - 1.0).abs() < 0.01, "{nodes}: {found}");
@@ -140,7 +137,7 @@ mod tests {
     #[test]
     fn useful_machines_follow_from_layers_shards_and_branches() {
         let useful = |placement, shards, branches| {
-            useful_machines(&Plan { branches, ..plan(placement, shards) }.into())
+            useful_machines(&RunPlan { branches, ..plan(placement, shards) })
         };
         assert_eq!(
             [1, 4, 32].map(|branches| useful(Placement::AllLayers, 1, branches)),
@@ -148,13 +145,13 @@ mod tests {
         );
         assert_eq!(useful(Placement::SingleLayer, 2, 1), 8);
         assert_eq!(useful(Placement::Sequential, 2, 1), 1);
-        let one_chapter = Plan { steps: 100, ..plan(Placement::AllLayers, 1) };
-        assert!(useful_machines(&one_chapter.into()) < 4);
+        let one_chapter = RunPlan { steps: 100, ..plan(Placement::AllLayers, 1) };
+        assert!(useful_machines(&one_chapter) < 4);
     }
 
     #[test]
     fn the_lag_of_adaptive_negatives_limits_the_machines() {
-        let mut plan = RunPlan::from(Plan { feedback: true, ..plan(Placement::AllLayers, 2) });
+        let mut plan = RunPlan { feedback: true, ..plan(Placement::AllLayers, 2) };
         plan.layers.push(LayerPlan { shards: 1, step_cost: 1 });
         assert_eq!(useful_machines(&plan), 4);
         plan.extra_lag = 3;

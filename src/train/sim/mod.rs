@@ -22,7 +22,6 @@ use crate::{
     model::{scored_samples, shares_last_score},
     spec::{BRANCHES, Run, Spec, SpecBuilder, checkpoint},
 };
-use ceiling::run_ceiling;
 
 pub use ceiling::ceiling;
 pub(crate) use ceiling::{EFFICIENCY, likely_speed_up, seats, useful_machines};
@@ -208,7 +207,7 @@ impl Simulation {
         }
 
         let scenario = self.scenario(&plan, &speeds, speeds.len() - waiting.len(), limit);
-        let mut world = World::with_plan(scenario, plan.clone(), None);
+        let mut world = World::new(scenario, None);
         if medium == Medium::Shared {
             world = world.with_shared_medium().with_waiting(&waiting, useful as u16);
         }
@@ -225,7 +224,7 @@ impl Simulation {
             busy: forecast.busy,
             alone_seconds: self.alone(whole.steps, all[0]),
             together_seconds: forecast.took_us as f64 / 1e6 + rest,
-            ceiling: run_ceiling(&whole, &all),
+            ceiling: ceiling(&whole, &all),
             megabytes: steady.bytes * epoch / 1e6,
             network: forecast.network_us as f64 / machines_us,
             crashes: forecast.crashes,
@@ -255,7 +254,7 @@ impl Simulation {
         };
         let nodes = speeds.len() as f64;
         let shards = self.spec.network.shards_per_layer as f64;
-        let seconds = self.alone(plan.chapter_steps, speeds[0]) / run_ceiling(plan, speeds);
+        let seconds = self.alone(plan.chapter_steps, speeds[0]) / ceiling(plan, speeds);
         let interval = self.config.heartbeat_interval_ms(speeds.len() - 1) as f64;
         let beats = seconds * 1e3 / interval * nodes * nodes;
 
@@ -333,7 +332,7 @@ impl Simulation {
         let crashes = self.churn.schedule(self.seed, starting, limit);
         Scenario {
             mathematics: Rc::new(Shapes::new(
-                &plan.uniform(),
+                plan,
                 [&states(0), &states(network.steps)],
                 &batches,
                 &changes,
@@ -344,7 +343,7 @@ impl Simulation {
             weather,
             machines: machines.collect(),
             schedule: starts.chain(crashes).collect(),
-            ..Scenario::quiet(self.seed, plan.uniform(), 0)
+            ..Scenario::quiet(self.seed, plan.clone(), 0)
         }
     }
 }

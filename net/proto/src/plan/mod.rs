@@ -52,10 +52,7 @@ pub struct LayerPlan {
 }
 
 /// The cells of a run: every shard of every layer, for every chapter.
-///
-/// Make one from a [`Plan`](crate::Plan), and then set the fields that it lacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RunPlan {
     /// The run id.
     pub run: Hash,

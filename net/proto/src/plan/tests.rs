@@ -166,7 +166,7 @@ fn short_chapters_double_the_steps_done_and_keep_the_usual_ends() {
     let plan = RunPlan { first_chapter_steps: Some(4), ..RunPlan::example(&[1], 100, 40) };
     let ends: Vec<u64> = (1..=plan.chapters()).map(|next| plan.chapter_start(next)).collect();
     assert_eq!(ends, [4, 8, 16, 40, 80, 100]);
-    assert_eq!(plan.uniform().chapters(), 3);
+    assert_eq!(RunPlan { first_chapter_steps: None, ..plan }.chapters(), 3);
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn every_step_lies_in_one_chapter_whatever_the_first_one_is() {
 #[test]
 fn an_extra_lag_makes_chapters_read_older_tables() {
     let usual = RunPlan { feedback: true, ..RunPlan::example(&[1, 1, 1], 40, 10) };
-    assert!(usual.uniform().tables_from(0).eq([10, 20]));
+    assert!(usual.tables_from(0).eq([10, 20]));
     let plan = RunPlan { extra_lag: 1, first_chapter_steps: Some(5), ..usual };
     assert_eq!([2, 3, 4].map(|chapter| plan.feedback_step(chapter)), [None, Some(5), Some(10)]);
     assert_eq!(plan.end(ShardId(2)), 10);

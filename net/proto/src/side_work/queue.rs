@@ -5,8 +5,6 @@
 //!
 //! A worker without side work has the first turn: for a costly score a spare one, else the one that has the inputs,
 //! else the least busy. Spare workers on Wi-Fi are not preferred for scores.
-//!
-//! A peer of version 0.6.0 does not know the bit that marks a long score, and repeats the score.
 
 use std::cmp::Reverse;
 

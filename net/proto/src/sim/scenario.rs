@@ -9,7 +9,7 @@ use crate::sim::mathematics::Mathematics;
 use crate::sim::mathematics::fake_training::FakeTraining;
 use crate::sim::network::cables::{STRAY_MS, Weather};
 use crate::sim::rng::Rng;
-use crate::{Config, Hash, LayerPlan, Message, Placement, Plan, Role};
+use crate::{Config, Hash, LayerPlan, Message, Placement, Role, RunPlan};
 
 /// A bound on kept batches below which an owner and its reader may advance step by step, bytes.
 pub(crate) const TIGHT: u64 = 2_000;
@@ -65,7 +65,7 @@ pub struct Scenario {
     /// The seed of every random number.
     pub seed: u64,
     /// The run that is trained.
-    pub plan: Plan,
+    pub plan: RunPlan,
     /// The computation of its steps.
     pub mathematics: Rc<dyn Mathematics>,
     /// The computation on each machine, where each has data of its own; empty otherwise.
@@ -103,7 +103,7 @@ pub struct Scenario {
 
 impl Scenario {
     /// A quiet run: workers of equal speed start together, and no fault happens.
-    pub fn quiet(seed: u64, plan: Plan, workers: usize) -> Self {
+    pub fn quiet(seed: u64, plan: RunPlan, workers: usize) -> Self {
         let machine = Machine::new(Role::Worker, 100);
         Self {
             seed,
@@ -180,7 +180,7 @@ impl Scenario {
 
     /// The time for which one job, a scoring, can occupy the slowest worker's trainer, ms.
     pub(crate) fn longest_job_ms(&self) -> u64 {
-        2 * Costs::rough(&self.plan.clone().into()).evaluate / self.slowest()
+        2 * Costs::rough(&self.plan).evaluate / self.slowest()
     }
 
     /// The virtual time within which a run without faults must be complete, ms, counted from the
@@ -255,7 +255,7 @@ fn draw_config(default: &Config, rng: &mut Rng) -> Config {
 
 /// A plan of 1 to 4 layers, 1 to 3 shards each, whose steps take some 5 to 30 ms; some with a feedback
 /// shard on top, some refreshed, some with chapters of one step.
-fn draw_plan(rng: &mut Rng) -> Plan {
+fn draw_plan(rng: &mut Rng) -> RunPlan {
     let layers = rng.between(1, 4);
     let mut layers: Vec<LayerPlan> = (0..layers)
         .map(|_| LayerPlan { shards: rng.between(1, 3) as u16, step_cost: rng.between(500, 3_000) })
@@ -284,7 +284,7 @@ fn draw_plan(rng: &mut Rng) -> Plan {
     let branches = if is_cut && !feedback { rng.between(1, 5) as u16 } else { 1 };
     let merged = branches > 1 || (is_cut && rng.hit(300));
     let refreshed = refreshed || (is_private && !merged);
-    Plan {
+    RunPlan {
         run,
         layers,
         steps,
@@ -296,6 +296,8 @@ fn draw_plan(rng: &mut Rng) -> Plan {
         feedback,
         refreshed,
         most_bytes: MOST_BYTES,
+        first_chapter_steps: None,
+        extra_lag: 0,
     }
 }
 

@@ -9,7 +9,7 @@ use crate::sim::machine::node::Fleet;
 use crate::sim::rng::Rng;
 use crate::sim::scenario::Scenario;
 use crate::sim::trace::Trace;
-use crate::{Hash, Input, RunPlan};
+use crate::{Hash, Input};
 
 #[derive(Debug)]
 pub(crate) struct Stage {
@@ -26,9 +26,9 @@ pub(crate) struct Stage {
 }
 
 impl Stage {
-    pub(crate) fn new(scenario: Scenario, plan: RunPlan, trace: Option<usize>) -> Self {
+    pub(crate) fn new(scenario: Scenario, trace: Option<usize>) -> Self {
         Self {
-            facts: Facts::of(&scenario, plan),
+            facts: Facts::of(&scenario),
             events: Events::default(),
             nodes: Fleet::default(),
             rng: Rng::new(scenario.seed, "world"),

@@ -6,6 +6,7 @@
 
 use std::collections::VecDeque;
 
+use crate::Input;
 use crate::seats::{SPARE_WORKERS, Seats};
 use crate::sim::checks::final_checks;
 use crate::sim::events::{Event, Moment};
@@ -18,7 +19,6 @@ use crate::sim::mathematics::model_hash;
 use crate::sim::network::cables::Cause;
 use crate::sim::report::{Failure, Report};
 use crate::sim::scenario::Scenario;
-use crate::{Input, RunPlan};
 
 /// The time within which all faults must have happened, ms.
 const FAULTS_MS: u64 = 600_000;
@@ -68,21 +68,16 @@ impl World {
     /// The world of `scenario`, before anything happened; with `trace`, it writes down what
     /// happens and keeps that many lines.
     pub fn new(scenario: Scenario, trace: Option<usize>) -> Self {
-        let plan = scenario.plan.clone().into();
-        Self::with_plan(scenario, plan, trace)
-    }
-
-    /// The world of `scenario`, with `plan` in place of the scenario's. See [`World::new`] for `trace`.
-    pub fn with_plan(scenario: Scenario, plan: RunPlan, trace: Option<usize>) -> Self {
+        let plan = &scenario.plan;
         Self {
             schedule: Schedule::new(&scenario.schedule),
-            progress: Progress::new(&plan),
+            progress: Progress::new(plan),
             started: Moment::default(),
             crashes: 0,
             slowdown: None,
             queue: None,
             steps: plan.shards().map(|shard| plan.end(shard)).sum(),
-            shells: Shells::new(Scenario { plan: plan.uniform(), ..scenario }, plan, trace),
+            shells: Shells::new(scenario, trace),
         }
     }
 

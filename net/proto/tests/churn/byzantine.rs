@@ -1,7 +1,7 @@
 //! Lying machines and failing stores. They may cost time, but never change the model.
 
 use ffp2p_proto::{
-    AUDIT_ALL, Config, Placement, Plan, Role,
+    AUDIT_ALL, Config, Placement, Role, RunPlan,
     sim::{Fault, Scenario, When},
 };
 
@@ -73,10 +73,11 @@ fn stolen_leases_do_not_stop_the_run() {
 fn cheated(seed: u64, percent: u64) -> Scenario {
     let rng = &mut draws(seed);
     let plan = drawn(seed, 1).plan;
-    let plan = Plan { placement: Placement::AllLayers, feedback: false, refreshed: false, ..plan };
+    let plan =
+        RunPlan { placement: Placement::AllLayers, feedback: false, refreshed: false, ..plan };
     let merged = plan.merged || plan.branches > 1;
     let workers = rng.between(3, 6);
-    let mut scenario = Scenario::quiet(seed, Plan { merged, ..plan }, workers as usize);
+    let mut scenario = Scenario::quiet(seed, RunPlan { merged, ..plan }, workers as usize);
     scenario.machines[rng.below(workers) as usize].cheats = 300;
     audited(scenario, percent)
 }
@@ -119,8 +120,8 @@ fn a_peer_that_trains_nothing_cannot_end_the_run() {
     each("a_peer_that_trains_nothing_cannot_end_the_run", 60, |seed| {
         let rng = &mut draws(seed);
         let plan = drawn(seed, 1).plan;
-        let plan = Plan { placement: Placement::AllLayers, feedback: false, ..plan };
-        let plan = Plan { steps: 400, epoch_steps: 400, refreshed: false, ..plan };
+        let plan = RunPlan { placement: Placement::AllLayers, feedback: false, ..plan };
+        let plan = RunPlan { steps: 400, epoch_steps: 400, refreshed: false, ..plan };
         let mut scenario = Scenario::quiet(seed, plan, rng.between(2, 5) as usize);
         let machine = scenario.add(Role::Observer, 100);
         scenario.machines[machine].lies = true;
@@ -131,13 +132,13 @@ fn a_peer_that_trains_nothing_cannot_end_the_run() {
 }
 
 /// 2 to 12 machines, of which up to half bluff from some moment on. A node's first model is its last.
-fn bluffed(seed: u64, plan: Plan, audit_percent: u64) -> Scenario {
+fn bluffed(seed: u64, plan: RunPlan, audit_percent: u64) -> Scenario {
     let rng = &mut draws(seed);
     let steps = 12 * plan.chapter_steps;
     let chapter = plan.shards().map(|shard| plan.cost(shard)).sum::<u64>() * plan.chapter_steps;
     let workers = rng.between(1, 8);
     let mut scenario =
-        Scenario::quiet(seed, Plan { steps, epoch_steps: steps, ..plan }, workers as usize);
+        Scenario::quiet(seed, RunPlan { steps, epoch_steps: steps, ..plan }, workers as usize);
     for machine in &mut scenario.machines {
         machine.speed = (chapter / CHAPTER_MS).max(1);
     }
@@ -156,8 +157,9 @@ fn bluffed(seed: u64, plan: Plan, audit_percent: u64) -> Scenario {
 fn peers_that_train_nothing_spoil_nothing() {
     each("peers_that_train_nothing_spoil_nothing", 36, |seed| {
         let branches = [1, 1, 4][seed as usize % 3];
-        let plan = Plan { placement: Placement::AllLayers, feedback: false, ..drawn(seed, 1).plan };
-        let plan = Plan { branches, merged: seed % 3 > 0, ..plan };
+        let plan =
+            RunPlan { placement: Placement::AllLayers, feedback: false, ..drawn(seed, 1).plan };
+        let plan = RunPlan { branches, merged: seed % 3 > 0, ..plan };
         bluffed(seed, plan, if seed % 4 == 0 { AUDIT_ALL } else { 5 })
     });
 }
@@ -172,7 +174,7 @@ fn results_without_a_lease_are_ignored_in_every_placement() {
 #[test]
 fn a_short_first_chapter_catches_peers_that_train_nothing() {
     each_uneven("a_short_first_chapter_catches_peers_that_train_nothing", 24, |seed| {
-        let plan = Plan {
+        let plan = RunPlan {
             placement: Placement::AllLayers,
             feedback: false,
             chapter_steps: 16,

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use ffp2p_proto::sim::{
     FakeTraining, Fault, Mathematics, Report, Scenario, Trained, When, World, model_hash,
 };
-use ffp2p_proto::{Hash, Placement, Plan, ShardId};
+use ffp2p_proto::{Hash, Placement, RunPlan, ShardId};
 
 use crate::support::seeds::drawn;
 use crate::support::{all_return, any_fault, draws, each, late};
@@ -36,7 +36,7 @@ fn federated(seed: u64, workers: usize) -> Scenario {
 
 /// A run that is repeated from all the data and the record of who trained what.
 struct Replay<'a> {
-    plan: &'a Plan,
+    plan: &'a RunPlan,
     owners: BTreeMap<(ShardId, u64), usize>,
     mathematics: Vec<FakeTraining>,
     states: Vec<Vec<u8>>,
@@ -132,7 +132,7 @@ impl Replay<'_> {
 }
 
 /// The model that a record of who trained what gives.
-fn replayed(plan: &Plan, ledger: &[Trained]) -> Hash {
+fn replayed(plan: &RunPlan, ledger: &[Trained]) -> Hash {
     let owners =
         ledger.iter().map(|&(shard, chapter, machine)| ((shard, chapter), machine)).collect();
     let mathematics: Vec<FakeTraining> = (0..MACHINES).map(|data| FakeTraining { data }).collect();

@@ -5,7 +5,7 @@
 use std::rc::Rc;
 
 use ffp2p_proto::sim::{Fault, Scenario, Shapes, Tap, When, World};
-use ffp2p_proto::{AUDIT_ALL, LayerPlan, Placement, Plan};
+use ffp2p_proto::{AUDIT_ALL, LayerPlan, Placement, RunPlan};
 
 use crate::support::each;
 use crate::support::seeds::drawn;
@@ -20,7 +20,7 @@ pub(crate) fn run(
     branches: u16,
 ) -> Scenario {
     let layer = LayerPlan { shards: 1, step_cost: seconds * 50_000 / CHAPTER_STEPS };
-    let plan = Plan {
+    let plan = RunPlan {
         layers: vec![layer; 2],
         steps: chapters * CHAPTER_STEPS,
         epoch_steps: chapters * CHAPTER_STEPS,

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use ffp2p_proto::sim::{Costs, Forecast, Rng, Scenario, Shapes, World};
-use ffp2p_proto::{LayerPlan, Placement, Plan, RunPlan};
+use ffp2p_proto::{LayerPlan, Placement, RunPlan};
 
 /// A run with the proportions of a recipe, in fewer steps.
 #[derive(Clone, Copy, Debug)]
@@ -74,14 +74,14 @@ pub(crate) fn wired(speeds: &[f64]) -> Vec<Seat> {
 }
 
 impl Recipe {
-    fn plan(self) -> Plan {
+    fn plan(self) -> RunPlan {
         let layer = |ms: &u64| LayerPlan {
             shards: self.shards,
             step_cost: ms * 100_000 / BRANCH_STEPS / u64::from(self.shards),
         };
         let feedback = self.extra_lag.map(|_| LayerPlan { shards: 1, step_cost: 1 });
         let chapter_steps = BRANCH_STEPS * u64::from(self.branches);
-        Plan {
+        RunPlan {
             layers: self.layers.iter().map(layer).chain(feedback).collect(),
             steps: self.chapters * chapter_steps,
             epoch_steps: self.chapters * chapter_steps,
@@ -90,6 +90,7 @@ impl Recipe {
             merged: true,
             placement: Placement::AllLayers,
             feedback: self.extra_lag.is_some(),
+            extra_lag: self.extra_lag.unwrap_or(0),
             refreshed: false,
             most_bytes: 4 * self.change,
             ..Scenario::drawn(0, 1).plan
@@ -129,10 +130,7 @@ impl Recipe {
         for (machine, seat) in scenario.machines.iter_mut().zip(room) {
             machine.speed = (10_000.0 * seat.speed) as u64;
         }
-        let scenario = change(scenario);
-        let mut plan = RunPlan::from(scenario.plan.clone());
-        plan.extra_lag = self.extra_lag.unwrap_or(0);
-        let world = World::with_plan(scenario, plan, None);
+        let world = World::new(change(scenario), None);
         room.iter()
             .enumerate()
             .fold(world, |world, (machine, seat)| world.with_link(machine, 125 * seat.mbit))

@@ -1,7 +1,7 @@
 //! The work and the time that churn costs.
 
 use ffp2p_proto::sim::{Fault, Scenario, When};
-use ffp2p_proto::{Config, LayerPlan, Placement, Plan};
+use ffp2p_proto::{Config, LayerPlan, Placement, RunPlan};
 
 use crate::support::seeds::drawn;
 use crate::support::{draws, each, late};
@@ -37,8 +37,9 @@ fn a_moved_shard_keeps_its_progress() {
         let rng = &mut draws(seed);
         let plan = drawn(seed, 1).plan;
         let steps = 20 * CHAPTER;
-        let plan = Plan { steps, epoch_steps: steps, chapter_steps: CHAPTER, ..plan };
-        let plan = Plan { placement: Placement::SingleLayer, branches: 1, merged: false, ..plan };
+        let plan = RunPlan { steps, epoch_steps: steps, chapter_steps: CHAPTER, ..plan };
+        let plan =
+            RunPlan { placement: Placement::SingleLayer, branches: 1, merged: false, ..plan };
         let scenario = Scenario::quiet(seed, plan, rng.between(1, 3) as usize);
         let share = rng.between(100, 400);
         let scenario = late(scenario, share, 100);
@@ -56,12 +57,12 @@ fn a_moved_shard_keeps_its_progress() {
 fn any_two_of_four_resume_from_the_last_chapters() {
     const CHAPTER: u64 = 200;
     let layer = LayerPlan { shards: 1, step_cost: 250 };
-    let plan = Plan { layers: vec![layer; 4], ..drawn(0, 1).plan };
+    let plan = RunPlan { layers: vec![layer; 4], ..drawn(0, 1).plan };
     let plan =
-        Plan { steps: 8 * CHAPTER, epoch_steps: 8 * CHAPTER, chapter_steps: CHAPTER, ..plan };
+        RunPlan { steps: 8 * CHAPTER, epoch_steps: 8 * CHAPTER, chapter_steps: CHAPTER, ..plan };
     let placement = Placement::SingleLayer;
-    let plan = Plan { placement, feedback: false, refreshed: false, ..plan };
-    let plan = Plan { branches: 1, merged: false, ..plan };
+    let plan = RunPlan { placement, feedback: false, refreshed: false, ..plan };
+    let plan = RunPlan { branches: 1, merged: false, ..plan };
     let all_die = |seed| {
         let rng = &mut draws(seed);
         let mut scenario = Scenario::quiet(seed, plan.clone(), 4);
@@ -93,9 +94,9 @@ fn any_two_of_four_resume_from_the_last_chapters() {
 #[ignore = "long: run by .ci/run"]
 fn a_newcomer_soon_makes_a_run_faster() {
     let layer = LayerPlan { shards: 8, step_cost: 3_000 };
-    let plan = Plan { layers: vec![layer; 4], steps: 480, epoch_steps: 480, ..drawn(0, 1).plan };
-    let plan = Plan { chapter_steps: 40, placement: Placement::SingleLayer, ..plan };
-    let plan = Plan { feedback: false, refreshed: false, branches: 1, merged: false, ..plan };
+    let plan = RunPlan { layers: vec![layer; 4], steps: 480, epoch_steps: 480, ..drawn(0, 1).plan };
+    let plan = RunPlan { chapter_steps: 40, placement: Placement::SingleLayer, ..plan };
+    let plan = RunPlan { feedback: false, refreshed: false, branches: 1, merged: false, ..plan };
     let run = |seed| Scenario::quiet(seed, plan.clone(), 4);
     let done = |scenario: &dyn Fn(u64) -> Scenario| {
         each("a_newcomer_soon_makes_a_run_faster", 1, scenario).measure(|report| report.done_ms)

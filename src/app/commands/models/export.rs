@@ -57,7 +57,7 @@ pub(crate) fn run(args: ExportArgs) -> Result<(), CommandError> {
     let model = &exported.model;
     check_which(args.which, model)?;
     let format = args.format.unwrap_or_else(|| FileKind::of(&args.out));
-    // A model that is too large for another format ends with code 1 when it is written, as in version 0.2.0.
+    // A model that is too large for another format ends with code 1 when it is written.
     if [FileKind::Timm, FileKind::Transformers].contains(&format) {
         format.check(&model.spec).map_err(|error| {
             CommandError::Usage(format!("--out {}: {error}", shown_path(&args.out)))

@@ -162,10 +162,10 @@ mod tests {
             (3072, 32, 32, 3)
         );
         assert_eq!((shape.classes, shape.train, shape.test), (10, 10, 3));
-        assert_eq!(data.train_labels(), [0, 1, 1, 2, 2, 3, 3, 4, 4, 5]);
+        assert_eq!(data.train_split().labels(), [0, 1, 1, 2, 2, 3, 3, 4, 4, 5]);
         let row = data.train(1).row(3);
         assert_eq!((row[0], row[1023], row[1024], row[2048], row[3071]), (2, 2, 102, 202, 202));
-        assert_eq!(data.test(1).1, [9, 8, 7]);
+        assert_eq!(data.test_split().labels(), [9, 8, 7]);
     }
 
     #[test]

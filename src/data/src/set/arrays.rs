@@ -139,6 +139,6 @@ mod tests {
         )
         .unwrap();
         assert_eq!(data.train(1).row(1), [160, 128]);
-        assert_eq!(data.test(1).0.row(0), [128, 128]);
+        assert_eq!(data.test(1).row(0), [128, 128]);
     }
 }

@@ -307,7 +307,10 @@ mod tests {
     fn labels_follow_the_names_of_the_run() {
         let data = Data::from_images([1, 1, 1], (&[7, 8], &[0, 1]), (&[9], &[1])).unwrap();
         let wider = data.with_classes(&names(&["1", "x", "0"])).unwrap();
-        assert_eq!((wider.train_labels(), wider.test_labels()), (&[2, 0][..], &[0][..]));
+        assert_eq!(
+            (wider.train_split().labels(), wider.test_split().labels()),
+            (&[2, 0][..], &[0][..])
+        );
         assert_eq!((wider.shape().classes, wider.train(1).row(1)), (3, &[8][..]));
         assert!(data.with_classes(&names(&["1", "x"])).is_none());
     }

@@ -386,24 +386,14 @@ impl Data {
         &self.content.splits[1]
     }
 
-    /// The labels of [`Data::train_split`] as bytes. It is empty with more than 256 classes.
-    pub fn train_labels(&self) -> &[u8] {
-        self.train_split().byte_labels(self.shape().classes)
-    }
-
-    /// The labels of [`Data::test_split`] as bytes. It is empty with more than 256 classes.
-    pub fn test_labels(&self) -> &[u8] {
-        self.test_split().byte_labels(self.shape().classes)
-    }
-
     /// All images to learn from, in memory; the first call draws generated ones on `threads` threads.
     pub fn train(&self, threads: usize) -> &Images {
         self.train_split().images(threads)
     }
 
-    /// All images to be scored on, in memory, with [`Data::test_labels`].
-    pub fn test(&self, threads: usize) -> (&Images, &[u8]) {
-        (self.test_split().images(threads), self.test_labels())
+    /// All images to be scored on, in memory.
+    pub fn test(&self, threads: usize) -> &Images {
+        self.test_split().images(threads)
     }
 
     /// Whether the images are generated, which takes a node some time when it begins.
@@ -924,13 +914,13 @@ mod tests {
     fn images_are_drawn_when_asked_for_and_shared_by_clones() {
         let data = Source::Digits { train: 30, test: 20, seed: 3 }.open().unwrap();
         let undrawn = |split: &Split| split.loaded_bytes() == 0;
-        assert_eq!((data.train_labels().len(), data.test_labels().len()), (30, 20));
+        assert_eq!((data.train_split().labels().len(), data.test_split().labels().len()), (30, 20));
         assert!(undrawn(&data.content.splits[0]) && undrawn(&data.content.splits[1]));
         let clone = data.clone();
         assert_eq!(clone.train(2).count(), 30);
         assert!(!undrawn(&data.content.splits[0]) && undrawn(&data.content.splits[1]));
         assert!(std::ptr::eq(data.train(1), clone.train(1)));
-        assert_eq!(data.test(1).0.count(), data.test(1).1.len());
+        assert_eq!(data.test(1).count(), data.test_split().labels().len());
     }
 
     #[test]

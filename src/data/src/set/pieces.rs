@@ -255,7 +255,7 @@ mod tests {
                 );
                 assert_eq!(again.piece(number, 1, piece.len()), None);
             }
-            assert_eq!(data.train_labels().is_empty(), classes > 256);
+            assert_eq!(again.train_split().labels(), data.train_split().labels());
             *content.last_mut().unwrap() ^= 1;
             assert!(reopened(&data, content).is_none());
         }

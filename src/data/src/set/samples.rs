@@ -32,7 +32,6 @@ use crate::{
 #[derive(Clone)]
 pub struct Split {
     labels: Vec<Label>,
-    byte_labels: OnceLock<Vec<u8>>,
     /// If set, all labels are 0.
     targets: Option<Arc<Targets>>,
     rows: Arc<Rows>,
@@ -64,7 +63,7 @@ enum Rows {
 
 impl Split {
     fn of(rows: Rows, labels: Vec<Label>) -> Self {
-        Self { labels, byte_labels: OnceLock::new(), targets: None, rows: rows.into() }
+        Self { labels, targets: None, rows: rows.into() }
     }
 
     /// Gives the samples numbers or sets of labels, if there are any.
@@ -187,10 +186,6 @@ impl Split {
             Some(targets) => targets.bytes(samples).to_vec(),
             None => label::to_bytes(&self.labels[samples], classes),
         }
-    }
-
-    pub(super) fn byte_labels(&self, classes: usize) -> &[u8] {
-        self.byte_labels.get_or_init(|| label::narrowed(&self.labels, classes))
     }
 
     /// The samples with these numbers. Afterwards, [`Data::check`](crate::Data::check) tells whether all could be read.
@@ -319,7 +314,7 @@ impl Split {
     }
 
     pub(super) fn with_labels(&self, labels: Vec<Label>) -> Self {
-        Self { labels, byte_labels: OnceLock::new(), targets: None, rows: Arc::clone(&self.rows) }
+        Self { labels, targets: None, rows: Arc::clone(&self.rows) }
     }
 
     /// The memory that its samples take outside the cache.

@@ -10,8 +10,8 @@ use crate::layer::{Sign, Window};
 use crate::ops::{ConvNormAct, INPUT, OpList, pretrained_names};
 use crate::samples::photo::PixelScaling;
 use crate::{
-    Attribute, FirstInput, Head, Inline, Key, Map, Network, NetworkSpec, Objective, OnnxGraph,
-    OnnxValue, Optimizer, Precision, Purpose, ResNet, Shard,
+    Attribute, Batch, Head, Inline, Key, LayerInput, Map, Network, NetworkSpec, Objective,
+    OnnxGraph, OnnxValue, Optimizer, Precision, Purpose, ResNet, Shard,
 };
 
 pub(super) const TINY: Pretrained = Pretrained {
@@ -78,10 +78,10 @@ fn pixels() -> Array2<f32> {
 fn tuned(precision: Precision) -> Network {
     let spec = spec(precision);
     let labels: Vec<u8> = (0..PHOTOS as u8).map(|photo| photo % 2).collect();
-    let input = FirstInput::new(&spec, pixels(), labels, Vec::new());
+    let input = Batch::new(&spec, pixels(), crate::samples::widened(&labels), Vec::new());
     let mut network = Network::init(spec);
     for _ in 0..STEPS {
-        network.train_step(&input, &Inline);
+        network.learn(&LayerInput::from_batch(&input), &Inline);
     }
     network
 }
@@ -153,8 +153,11 @@ fn signed_inner_values_keep_their_sign_in_8_bit_products() {
     assert_eq!(signs, [Sign::Unsigned, Sign::Signed]);
     let [floats, integers] = [Precision::F32, Precision::I8].map(|precision| {
         let spec = spec(precision);
-        let input = FirstInput::new(&spec, pixels(), vec![0; PHOTOS], Vec::new());
-        Network::init(spec).forward(0, 0, &crate::Below::Images(&input), &Inline).remove(0).states
+        let input = Batch::new(&spec, pixels(), vec![0; PHOTOS], Vec::new());
+        Network::init(spec)
+            .layer_outputs(0, 0, &LayerInput::from_batch(&input), &Inline)
+            .remove(0)
+            .states
     });
     let largest_error = (&floats - &integers).fold(0.0, |most: f32, error| most.max(error.abs()));
     assert!(largest_error > 0.0 && largest_error < 0.25, "{largest_error}");

@@ -112,7 +112,7 @@ impl Network {
             let below = concat_in(shards_below, &mut self.buffers, workers);
             let read = LayerInput {
                 outputs: input.outputs,
-                ..LayerInput::from_outputs(&below, &input.labels)
+                ..LayerInput::from_outputs(&below, input.labels)
             };
             let (above, more) = self.learn_layer(layer, &read, workers);
             self.buffers.give(below.states);

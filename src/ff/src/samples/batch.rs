@@ -9,7 +9,7 @@ use crate::shard::Activations;
 use crate::spec::NetworkSpec;
 use crate::target::Truth;
 
-/// B samples of D values for the first layer. Unlike [`FirstInput`](crate::FirstInput), it suits any number of classes.
+/// B samples of D values for the first layer.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct Batch {
@@ -37,7 +37,7 @@ pub struct LayerInput<'a> {
     pub(crate) values: &'a Array2<f32>,
     /// The logits of the lower layers; `None` for the first.
     pub(crate) logits: Option<&'a Array2<f32>>,
-    pub(crate) labels: Cow<'a, [Label]>,
+    pub(crate) labels: &'a [Label],
     pub(crate) negatives: &'a [u8],
     pub(crate) outputs: Option<&'a Array2<f32>>,
 }
@@ -46,13 +46,7 @@ impl<'a> LayerInput<'a> {
     /// The input of the first layer.
     #[must_use]
     pub fn from_batch(Batch { pixels, labels, negatives, outputs }: &'a Batch) -> Self {
-        Self {
-            values: pixels,
-            logits: None,
-            labels: labels.into(),
-            negatives,
-            outputs: Some(outputs),
-        }
+        Self { values: pixels, logits: None, labels, negatives, outputs: Some(outputs) }
     }
 
     /// The input of an upper layer: the outputs of the one below, and the right labels.
@@ -61,7 +55,7 @@ impl<'a> LayerInput<'a> {
         Self {
             values: &below.states,
             logits: Some(&below.logits),
-            labels: labels.into(),
+            labels,
             negatives: &[],
             outputs: None,
         }
@@ -75,7 +69,7 @@ impl<'a> LayerInput<'a> {
 
     pub(crate) fn truth(&self) -> Truth<'_> {
         Truth {
-            labels: &self.labels,
+            labels: self.labels,
             outputs: self.outputs.map_or(aview2::<f32, 0>(&[]), |outputs| outputs.view()),
         }
     }

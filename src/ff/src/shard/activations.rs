@@ -125,7 +125,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        Encoding, Inline, Network, NetworkSpec, Optimizer, Parameter, ShardState,
+        Encoding, Inline, LayerInput, Network, NetworkSpec, Optimizer, Parameter, ShardState,
         tests::{batch, tiny},
     };
 
@@ -155,7 +155,7 @@ mod tests {
         assert_eq!(spec.check(), Ok(()));
         let mut network = Network::init(spec.clone());
         for step in 0..spec.steps {
-            let (reports, _) = network.train_step(&batch(&spec, step), &Inline);
+            let (reports, _) = network.learn(&LayerInput::from_batch(&batch(&spec, step)), &Inline);
             let reported = reports.iter().map(|report| report.fault);
             let kept = network.shards().iter().map(ShardState::fault);
             let faults = reported.chain(kept).enumerate();
@@ -183,7 +183,7 @@ mod tests {
     fn every_tensor_is_checked() {
         let spec = tiny(Optimizer::Adam, Encoding::F32, 1);
         let mut network = Network::init(spec.clone());
-        network.train_step(&batch(&spec, 0), &Inline);
+        network.learn(&LayerInput::from_batch(&batch(&spec, 0)), &Inline);
         let good = &network.shards()[0];
         assert_eq!(good.fault(), None);
         let with = |change: &dyn Fn(&mut ShardState)| {

@@ -181,7 +181,7 @@ impl Scales {
         }
         slots.fill(0.0);
         let wrong = widened(input.negatives);
-        for (gradients, labels) in [(positive, &input.labels[..]), (negative, &wrong)] {
+        for (gradients, labels) in [(positive, input.labels), (negative, &wrong)] {
             let rows = gradients.chunks_exact(width).zip(labels).zip(&self.labelled);
             for ((row, &label), scale) in rows {
                 let slot = usize::from(label) * width;

@@ -6,8 +6,8 @@ use super::{batch, mask, tiny, with_hybrid_negatives};
 use crate::numerics::matrix::rows;
 use crate::samples::hybrids::with_hybrids;
 use crate::{
-    Activations, Buffers, Contrast, Encoding, FirstInput, Goodness, GoodnessLoss, Inline,
-    LabelEmbedding, NetworkSpec, Optimizer, Shard, ShardState, StepReport,
+    Activations, Batch, Buffers, Contrast, Encoding, Goodness, GoodnessLoss, Inline,
+    LabelEmbedding, LayerInput, NetworkSpec, Optimizer, Shard, ShardState, StepReport,
 };
 
 const BATCH: usize = 16;
@@ -42,7 +42,7 @@ fn all_steps() -> impl Iterator<Item = (usize, Step)> {
 }
 
 /// The inputs of the three passes of the first layer, label by label.
-fn overlay(spec: &NetworkSpec, input: &FirstInput) -> Array2<f64> {
+fn overlay(spec: &NetworkSpec, input: &Batch) -> Array2<f64> {
     let slot = |pass: usize, image: usize, k: usize| match pass {
         0 => f64::from(u8::from(usize::from(input.labels[image]) == k)),
         1 => f64::from(u8::from(usize::from(input.negatives[image]) == k)),
@@ -192,10 +192,20 @@ fn steps(
             let mut after = awake(&spec, shard);
             let before = after.clone();
             let (out, report) = match &below {
-                None => after.train_first(&spec, shard, &input, &mut buffers, &Inline),
-                Some(below) => {
-                    after.train(&spec, shard, below, &input.labels, &mut buffers, &Inline)
-                }
+                None => after.learn(
+                    &spec,
+                    shard,
+                    &LayerInput::from_batch(&input),
+                    &mut buffers,
+                    &Inline,
+                ),
+                Some(below) => after.learn(
+                    &spec,
+                    shard,
+                    &LayerInput::from_outputs(below, &input.labels),
+                    &mut buffers,
+                    &Inline,
+                ),
             };
             let inputs = match &below {
                 None if spec.embeds_labels() => overlay(&spec, &input),
@@ -209,7 +219,7 @@ fn steps(
                 after,
                 given: RunConfig { inputs, mask: mask(&spec, shard), contrast },
                 below,
-                labels: input.labels.clone(),
+                labels: input.labels.iter().map(|label| *label as u8).collect(),
                 out,
                 report,
             });
@@ -281,8 +291,8 @@ fn peers_pull_towards_their_mean_even_when_dead() {
     let mut buffers = Buffers::default();
     with.bias.value[[0, 3]] = -100.0;
     let mut without = with.clone();
-    with.train_first(&spec, shard, &input, &mut buffers, &Inline);
-    without.train_first(&off, shard, &input, &mut buffers, &Inline);
+    with.learn(&spec, shard, &LayerInput::from_batch(&input), &mut buffers, &Inline);
+    without.learn(&off, shard, &LayerInput::from_batch(&input), &mut buffers, &Inline);
     assert_eq!(with.statistics, without.statistics);
     assert!((with.statistics[3] - 0.45).abs() < 1e-6, "0.9 of 0.5 and no output");
     let mean = with.statistics.iter().sum::<f32>() / 32.0;
@@ -298,11 +308,16 @@ fn peers_pull_towards_their_mean_even_when_dead() {
 fn rows_keep_the_order_of_the_passes() {
     let spec = tiny(Optimizer::Sgd, Encoding::F32, 1);
     let mut input = batch(&spec, 0);
-    input.negatives.clone_from(&input.labels);
+    input.negatives = input.labels.iter().map(|label| *label as u8).collect();
     let shard = Shard { layer: 0, index: 0 };
     let buffers = &mut Buffers::default();
-    let (out, _) =
-        ShardState::init(&spec, shard).train_first(&spec, shard, &input, buffers, &Inline);
+    let (out, _) = ShardState::init(&spec, shard).learn(
+        &spec,
+        shard,
+        &LayerInput::from_batch(&input),
+        buffers,
+        &Inline,
+    );
     let part = |k: usize| rows(&out.states, k * BATCH..(k + 1) * BATCH);
     assert_eq!(part(0), part(1));
     assert_ne!(part(0), part(2));

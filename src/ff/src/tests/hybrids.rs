@@ -4,7 +4,7 @@ use super::{
     assert_independent_of_threads, assert_shards_match_network, batch, tiny, trained,
     with_hybrid_negatives,
 };
-use crate::{Encoding, Inline, Network, NetworkSpec, Optimizer, Precision, SpecError};
+use crate::{Encoding, Inline, LayerInput, Network, NetworkSpec, Optimizer, Precision, SpecError};
 
 fn spec(shards: usize) -> NetworkSpec {
     with_hybrid_negatives(tiny(Optimizer::Sgd, Encoding::U8, shards), [4, 5])
@@ -18,7 +18,7 @@ fn labels_change_the_heads_and_no_layer() {
     for step in 0..spec.steps {
         let mut input = batch(&spec, step);
         input.labels.reverse();
-        mislabelled.train_step(&input, &Inline);
+        mislabelled.learn(&LayerInput::from_batch(&input), &Inline);
     }
     for (one, other) in trained(&spec, &Inline).shards().iter().zip(mislabelled.shards()) {
         assert_eq!((&one.weights, &one.bias), (&other.weights, &other.bias));

@@ -7,8 +7,8 @@ use super::{
     trained,
 };
 use crate::{
-    Activations, Answers, Buffers, Encoding, Inline, Network, NetworkSpec, Objective, Optimizer,
-    Shard, ShardState, StepReport, concat, model_hash,
+    Activations, Answers, Buffers, Encoding, Inline, LayerInput, Network, NetworkSpec, Objective,
+    Optimizer, Shard, ShardState, StepReport, concat, model_hash,
 };
 
 const BATCH: usize = 16;
@@ -73,14 +73,24 @@ fn steps((shards, dropout): (usize, f32)) -> Vec<Step> {
             after.head.value = Array2::from_shape_fn(after.head.value.dim(), value);
             let before = after.clone();
             let (out, report) = match &below {
-                None => after.train_first(&spec, shard, &input, &mut buffers, &Inline),
-                Some(below) => {
-                    after.train(&spec, shard, below, &input.labels, &mut buffers, &Inline)
-                }
+                None => after.learn(
+                    &spec,
+                    shard,
+                    &LayerInput::from_batch(&input),
+                    &mut buffers,
+                    &Inline,
+                ),
+                Some(below) => after.learn(
+                    &spec,
+                    shard,
+                    &LayerInput::from_outputs(below, &input.labels),
+                    &mut buffers,
+                    &Inline,
+                ),
             };
             let inputs = below.as_ref().map_or(&input.pixels, |below| &below.states);
             let inputs = inputs.mapv(f64::from);
-            let labels = input.labels.clone();
+            let labels = input.labels.iter().map(|label| *label as u8).collect();
             outs.push(out.clone());
             let mask = mask(&spec, shard);
             steps.push(Step { before, after, inputs, mask, labels, out, report });
@@ -183,7 +193,7 @@ fn every_layer_learns() {
         let spec = NetworkSpec { lr, head_lr, steps: 300, ..default };
         let mut network = Network::init(spec.clone());
         for step in 0..spec.steps {
-            network.train_step(&batch(&spec, step), &Inline);
+            network.learn(&LayerInput::from_batch(&batch(&spec, step)), &Inline);
         }
         let sets: Vec<_> = (1000..1010).map(|step| images(&spec, step)).collect();
         let views: Vec<_> = sets.iter().map(|(pixels, _)| pixels.view()).collect();

@@ -9,8 +9,8 @@ use super::{
 };
 use crate::samples::augment::view_of;
 use crate::{
-    Activations, Answers, Buffers, Encoding, Head, Inline, Key, Network, NetworkSpec, Norm,
-    Objective, Optimizer, Purpose, Shard, ShardState, StepReport, concat, model_hash,
+    Activations, Answers, Buffers, Encoding, Head, Inline, Key, LayerInput, Network, NetworkSpec,
+    Norm, Objective, Optimizer, Purpose, Shard, ShardState, StepReport, concat, model_hash,
 };
 
 const BATCH: usize = 16;
@@ -76,10 +76,20 @@ fn steps(case: Case) -> Vec<Step> {
             after.head.value = Array2::from_shape_fn(after.head.value.dim(), value);
             let before = after.clone();
             let (out, report) = match &below {
-                None => after.train_first(&spec, shard, &input, &mut buffers, &Inline),
-                Some(below) => {
-                    after.train(&spec, shard, below, &input.labels, &mut buffers, &Inline)
-                }
+                None => after.learn(
+                    &spec,
+                    shard,
+                    &LayerInput::from_batch(&input),
+                    &mut buffers,
+                    &Inline,
+                ),
+                Some(below) => after.learn(
+                    &spec,
+                    shard,
+                    &LayerInput::from_outputs(below, &input.labels),
+                    &mut buffers,
+                    &Inline,
+                ),
             };
             let read = below.as_ref().map_or(&input.pixels, |below| &below.states);
             let layout = spec.input(layer);
@@ -94,7 +104,7 @@ fn steps(case: Case) -> Vec<Step> {
             let mask = mask(&spec, shard);
             outs.push(out.clone());
             let spec = spec.clone();
-            let labels = input.labels.clone();
+            let labels = input.labels.iter().map(|label| *label as u8).collect();
             steps.push(Step { spec, shard, before, after, inputs, mask, labels, out, report });
         }
         below = Some(concat(&outs));

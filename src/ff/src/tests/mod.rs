@@ -14,7 +14,7 @@ use ndarray::Array2;
 
 use crate::shard::dropout::Dropout;
 use crate::{
-    Below, Buffers, Contrast, Encoding, FirstInput, Inline, Key, LabelEmbedding, NegativeData,
+    Batch, Buffers, Contrast, Encoding, Inline, Key, LabelEmbedding, LayerInput, NegativeData,
     Negatives, Network, NetworkSpec, Objective, Optimizer, Purpose, Shard, ShardState, Task,
     Workers, concat, decode, encode, negative_labels,
 };
@@ -87,11 +87,11 @@ pub(crate) fn images(spec: &NetworkSpec, step: u64) -> (Array2<f32>, Vec<u8>) {
 }
 
 /// A mini-batch of generated images.
-pub(crate) fn batch(spec: &NetworkSpec, step: u64) -> FirstInput {
+pub(crate) fn batch(spec: &NetworkSpec, step: u64) -> Batch {
     let (pixels, labels) = images(spec, step);
     let samples: Vec<u32> = (0..spec.batch_size as u32).collect();
     let negatives = negative_labels(spec, step / spec.steps_per_epoch, &samples, &labels, None);
-    FirstInput::new(spec, pixels, labels, negatives)
+    Batch::new(spec, pixels, crate::samples::widened(&labels), negatives)
 }
 
 /// The dropout of the first step of a shard: the factor of each unit.
@@ -108,7 +108,7 @@ pub(crate) fn mask(spec: &NetworkSpec, shard: Shard) -> Array2<f64> {
 pub(crate) fn trained(spec: &NetworkSpec, workers: &dyn Workers) -> Network {
     let mut network = Network::init(spec.clone());
     for step in 0..spec.steps {
-        network.train_step(&batch(spec, step), workers);
+        network.learn(&LayerInput::from_batch(&batch(spec, step)), workers);
     }
     network
 }
@@ -134,11 +134,18 @@ fn assert_shards_match_network(spec: &NetworkSpec) {
         let mut lower = Vec::new();
         for (shard, state) in spec.shards().into_iter().zip(&mut states) {
             if shard.layer == 0 {
-                let (out, _) = state.train_first(spec, shard, &input, buffers, &Inline);
+                let (out, _) =
+                    state.learn(spec, shard, &LayerInput::from_batch(&input), buffers, &Inline);
                 lower.push(decode(&encode(&out, spec, shard), spec, shard).unwrap());
                 buffers.give(out.states);
             } else {
-                state.train(spec, shard, &concat(&lower), &input.labels, buffers, &Inline);
+                state.learn(
+                    spec,
+                    shard,
+                    &LayerInput::from_outputs(&concat(&lower), &input.labels),
+                    buffers,
+                    &Inline,
+                );
             }
         }
     }
@@ -150,13 +157,19 @@ fn assert_gradients_are_slopes(spec: &NetworkSpec, layer: usize) {
     let input = batch(spec, 500);
     let shard = Shard { layer, index: 0 };
     let mut network = trained(&NetworkSpec { steps: 5, lr: 0.3, ..spec.clone() }, &Inline);
-    let below =
-        (layer > 0).then(|| network.forward(0, 0, &Below::Images(&input), &Inline).remove(0));
+    let below = (layer > 0)
+        .then(|| network.layer_outputs(0, 0, &LayerInput::from_batch(&input), &Inline).remove(0));
     let step = |mut state: ShardState| {
         let buffers = &mut Buffers::default();
         let (_, report) = match &below {
-            None => state.train_first(spec, shard, &input, buffers, &Inline),
-            Some(below) => state.train(spec, shard, below, &input.labels, buffers, &Inline),
+            None => state.learn(spec, shard, &LayerInput::from_batch(&input), buffers, &Inline),
+            Some(below) => state.learn(
+                spec,
+                shard,
+                &LayerInput::from_outputs(below, &input.labels),
+                buffers,
+                &Inline,
+            ),
         };
         (state, report.loss)
     };

@@ -6,8 +6,8 @@ use super::{
     assert_independent_of_threads, assert_shards_match_network, batch, images, tiny, trained,
 };
 use crate::{
-    Answers, Change, Delta, Encoding, Fault, FirstInput, Inline, LabelEmbedding, Mean, Network,
-    NetworkError, NetworkSpec, Optimizer, Parameter, Shard, ShardState, model_hash,
+    Answers, Batch, Change, Delta, Encoding, Fault, Inline, LabelEmbedding, LayerInput, Mean,
+    Network, NetworkError, NetworkSpec, Optimizer, Parameter, Shard, ShardState, model_hash,
 };
 
 const OPTIMIZERS: [Optimizer; 2] = [Optimizer::Sgd, Optimizer::Adam];
@@ -75,10 +75,10 @@ fn it_learns() {
             let head_lr = 10.0 * default.head_lr;
             let spec = NetworkSpec { lr, head_lr, steps: 300, ..default };
             let mut network = Network::init(spec.clone());
-            let (first, _) = network.train_step(&batch(&spec, 0), &Inline);
+            let (first, _) = network.learn(&LayerInput::from_batch(&batch(&spec, 0)), &Inline);
             let mut last = first.clone();
             for step in 1..spec.steps {
-                (last, _) = network.train_step(&batch(&spec, step), &Inline);
+                (last, _) = network.learn(&LayerInput::from_batch(&batch(&spec, step)), &Inline);
             }
             for (first, last) in first.iter().zip(&last) {
                 assert!(last.loss < 0.6 * first.loss, "{first:?} {last:?}");
@@ -118,8 +118,9 @@ fn evaluation_is_the_training_pass() {
             for image in 0..pixels.nrows() {
                 let one = pixels.select(Axis(0), &[image]);
                 let total = |label: u8| {
-                    let input = FirstInput::new(&spec, one.clone(), vec![label], vec![label]);
-                    let (reports, _) = network.clone().train_step(&input, &Inline);
+                    let input = Batch::new(&spec, one.clone(), vec![label.into()], vec![label]);
+                    let (reports, _) =
+                        network.clone().learn(&LayerInput::from_batch(&input), &Inline);
                     let counted = &reports[reports.len() - shards..];
                     let said = counted.iter().all(|report| report.correct == 1);
                     (counted.iter().map(|report| report.positive_goodness).sum::<f32>(), said)

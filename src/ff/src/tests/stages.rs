@@ -7,8 +7,8 @@ use super::{
     images, tiny_for, trained,
 };
 use crate::{
-    Encoding, FirstInput, Head, Inline, Network, NetworkSpec, Norm, Objective, Optimizer, ResNet,
-    SpecError, Tensor,
+    Batch, Encoding, Head, Inline, LayerInput, Network, NetworkSpec, Norm, Objective, Optimizer,
+    ResNet, SpecError, Tensor,
 };
 
 fn spec(layers: &str, optimizer: Optimizer) -> NetworkSpec {
@@ -51,7 +51,10 @@ fn a_step_equals_that_of_pytorch() {
     let pixels =
         Array2::from_shape_vec((8, 3 * 26 * 22), noise("pixels", 8 * 3 * 26 * 22)).unwrap();
     let labels = (0..8).map(|sample| sample % 4).collect();
-    network.train_step(&FirstInput::new(&spec, pixels * 0.5 + 0.5, labels, Vec::new()), &Inline);
+    network.learn(
+        &LayerInput::from_batch(&Batch::new(&spec, pixels * 0.5 + 0.5, labels, Vec::new())),
+        &Inline,
+    );
 
     let lines =
         include_str!("torch_step.txt").lines().map(|line| line.split(' ').collect::<Vec<_>>());

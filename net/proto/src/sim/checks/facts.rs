@@ -29,7 +29,8 @@ pub(crate) struct Facts {
 
 impl Facts {
     /// A forecast is not checked, so it gets no reference run.
-    pub(crate) fn of(scenario: &Scenario, plan: RunPlan) -> Self {
+    pub(crate) fn of(scenario: &Scenario) -> Self {
+        let plan = scenario.plan.clone();
         let is_checked = scenario.costs.is_none();
         let is_shared = scenario.private.is_empty();
         Self {

@@ -14,7 +14,7 @@ use crate::sim::network::cables::Cause;
 use crate::sim::network::transport::Transport;
 use crate::sim::scenario::Scenario;
 use crate::sim::stage::Stage;
-use crate::{Checkpoint, Hash, Input, Message, Notice, Output, RunPlan, ShardId};
+use crate::{Checkpoint, Hash, Input, Message, Notice, Output, ShardId};
 
 /// The most by which a node is woken late, ms.
 const WAKE_LAG_MS: u64 = 8;
@@ -40,10 +40,10 @@ pub(crate) struct Shells {
 }
 
 impl Shells {
-    pub(crate) fn new(scenario: Scenario, plan: RunPlan, trace: Option<usize>) -> Self {
+    pub(crate) fn new(scenario: Scenario, trace: Option<usize>) -> Self {
         Self {
             transport: Transport::new(&scenario),
-            stage: Stage::new(scenario, plan, trace),
+            stage: Stage::new(scenario, trace),
             training: Training::default(),
             byzantine: Byzantine::default(),
             complete: None,

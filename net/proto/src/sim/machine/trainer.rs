@@ -71,8 +71,7 @@ impl Trainer {
         rng: Rng,
         mathematics: Rc<dyn Mathematics>,
     ) -> Self {
-        let costs =
-            scenario.costs.clone().unwrap_or_else(|| Costs::rough(&scenario.plan.clone().into()));
+        let costs = scenario.costs.clone().unwrap_or_else(|| Costs::rough(&scenario.plan));
         Self {
             speed: speed.max(1),
             costs,

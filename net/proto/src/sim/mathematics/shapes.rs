@@ -1,7 +1,7 @@
 //! Training for forecasts: blobs only name their cell, but count with their real size.
 
 use crate::sim::mathematics::Mathematics;
-use crate::{Plan, ShardId};
+use crate::{RunPlan, ShardId};
 
 /// Sizes in bytes, one entry a shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub struct Shapes {
 impl Shapes {
     /// The shapes of a plan whose shards have these sizes, layer by layer: checkpoints on the way and
     /// after the last step, batches, and changes.
-    pub fn new(plan: &Plan, checkpoints: [&[u64]; 2], batches: &[u64], changes: &[u64]) -> Self {
+    pub fn new(plan: &RunPlan, checkpoints: [&[u64]; 2], batches: &[u64], changes: &[u64]) -> Self {
         let by_shard = |sizes: &[u64]| {
             plan.shards()
                 .map(|shard| sizes.get(plan.layer(shard)).copied().unwrap_or_default())
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn bytes_count_as_their_shard_says() {
-        let plan = crate::RunPlan::example(&[2, 1], 4, 2).uniform();
+        let plan = RunPlan::example(&[2, 1], 4, 2);
         let shapes = Shapes::new(&plan, [&[100, 200], &[50, 60]], &[10, 20], &[30, 40]);
         let (state, batch) = shapes.train(ShardId(1), 3, b"", &[], None);
         assert!(shapes.is_state(ShardId(1), 4, &state) && !shapes.is_state(ShardId(0), 4, &state));

@@ -4,8 +4,8 @@
 
 pub(crate) mod seeds;
 
+use ffp2p_proto::Role;
 use ffp2p_proto::sim::{Fault, Report, Rng, Scenario, When, World};
-use ffp2p_proto::{Role, RunPlan};
 
 use seeds::{Cost, bound, chosen, fail, number, with_typical_audits};
 
@@ -37,11 +37,11 @@ pub(crate) fn each_uneven(
 ) -> Runs {
     each_world(name, seeds, |seed, lines| {
         let rng = &mut Rng::new(seed, "chapters");
-        let scenario = with_typical_audits(scenario(seed));
-        let mut plan = RunPlan::from(scenario.plan.clone());
+        let mut scenario = with_typical_audits(scenario(seed));
+        let plan = &mut scenario.plan;
         plan.first_chapter_steps = Some(rng.between(1, 2) * u64::from(plan.branches));
         plan.extra_lag = if plan.feedback { rng.below(5) as u16 } else { 0 };
-        World::with_plan(scenario, plan, lines)
+        World::new(scenario, lines)
     })
 }
 

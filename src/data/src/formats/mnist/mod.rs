@@ -212,9 +212,9 @@ mod tests {
         let data = open(dir.path()).unwrap();
         let shape @ Shape { classes, train, test, .. } = data.shape();
         assert_eq!((shape.values(), classes, train, test), (784, 10, 5, 2));
-        assert_eq!(data.train_labels(), [0, 1, 2, 3, 4]);
+        assert_eq!(data.train_split().labels(), [0, 1, 2, 3, 4]);
         assert_eq!(data.train(1).row(3), [120; PIXELS]);
-        let (images, labels) = data.test(1);
+        let (images, labels) = (data.test(1), data.test_split().labels());
         assert_eq!((images.count(), labels), (2, &[0, 1][..]));
     }
 
@@ -304,7 +304,7 @@ mod tests {
         put_set(&dir, "emnist-letters", &[3, 1, 2]);
         assert_eq!(open(root.path()).unwrap().names(), ["1", "2", "3"]);
         let federated = Hints { is_federated: true, ..Hints::default() };
-        assert_eq!(super::open(&dir, &federated).unwrap().train_labels(), [3, 1, 2]);
+        assert_eq!(super::open(&dir, &federated).unwrap().train_split().labels(), [3, 1, 2]);
 
         put_set(&dir, "emnist-digits", &[0, 1]);
         assert!(message(&dir).contains("(emnist-digits, emnist-letters)"), "{}", message(&dir));
@@ -312,7 +312,7 @@ mod tests {
         let file = dir.join("emnist-letters-test-labels-idx1-ubyte.gz");
         assert!(files::is_set(&file) && files::is_set(root.path()));
         let data = open(&file).unwrap();
-        assert_eq!((&*data.names().concat(), data.train_labels()), ("ABC", &[2, 0, 1][..]));
+        assert_eq!((&*data.names().concat(), data.train_split().labels()), ("ABC", &[2, 0, 1][..]));
         assert_eq!(data.train(1).row(0).iter().position(|pixel| *pixel == 1), Some(SIDE));
     }
 
@@ -349,7 +349,7 @@ mod tests {
         let data = open(Path::new(&dir)).unwrap();
         let shape @ Shape { classes, train, test, .. } = data.shape();
         assert_eq!((shape.values(), classes, train, test), (784, 10, 60_000, 10_000));
-        assert_eq!(data.train_labels()[..8], [5, 0, 4, 1, 9, 2, 1, 3]);
-        assert_eq!(data.test(1).1[..8], [7, 2, 1, 0, 4, 1, 4, 9]);
+        assert_eq!(data.train_split().labels()[..8], [5, 0, 4, 1, 9, 2, 1, 3]);
+        assert_eq!(data.test_split().labels()[..8], [7, 2, 1, 0, 4, 1, 4, 9]);
     }
 }

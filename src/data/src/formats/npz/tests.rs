@@ -56,8 +56,8 @@ fn samples_keep_their_order() {
     let data = open(save(&small()).path(), &Reading::default()).unwrap();
     let shape = data.shape();
     assert_eq!((shape.height, shape.columns(), shape.channels, shape.classes), (1, 2, 1, 3));
-    assert_eq!((data.train_labels(), data.train(1).row(1)), (&[0, 2, 1][..], &[3, 4][..]));
-    assert_eq!((data.test(1).1, data.test(1).0.row(1)), (&[1, 1][..], &[9, 10][..]));
+    assert_eq!((data.train_split().labels(), data.train(1).row(1)), (&[0, 2, 1][..], &[3, 4][..]));
+    assert_eq!((data.test_split().labels(), data.test(1).row(1)), (&[1, 1][..], &[9, 10][..]));
     // Another type of labels is the same content.
     for (dtype, bytes) in [("|u1", vec![0, 2, 1]), (">i2", vec![0, 0, 0, 2, 0, 1])] {
         let other = with("y_train", array(dtype, "(3, 1)", &bytes));
@@ -220,7 +220,7 @@ fn other_numbers_are_the_rows_of_a_table() {
     let column = &data.table()[0];
     assert_eq!((data.table().len(), column.name.as_str(), column.mean), (1, "1", 2.0));
     assert_eq!(
-        (data.train(1).row(1), data.test(1).0.row(0), data.test(1).0.row(1)),
+        (data.train(1).row(1), data.test(1).row(0), data.test(1).row(1)),
         (&[128][..], &[128][..], &[10][..])
     );
     assert!(data.found().unwrap().contains("1 column left out: always the same"));

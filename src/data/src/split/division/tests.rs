@@ -110,7 +110,7 @@ impl Set {
             files.push((*blake3::hash(&bytes).as_bytes(), number));
         }
         let data = read(Source::Folder { path });
-        files.retain(|(file, _)| data.files()[data.train_labels().len()..].contains(file));
+        files.retain(|(file, _)| data.files()[data.train_split().labels().len()..].contains(file));
         (data, files.into_iter().map(|(_, number)| number).collect())
     }
 
@@ -163,8 +163,9 @@ fn small_classes_are_both_trained_and_tested() {
         for (size, share, most) in [(2, 0.5, 1), (6, 0.1, 2), (10, 0.1, 3), (4, 0.9, 3)] {
             let (data, _) =
                 Set::new(seed, size * CLASSES).read(Kind::Rows, share, SplitPlan::default());
-            for class in 0..CLASSES as u8 {
-                let count = data.test_labels().iter().filter(|label| **label == class).count();
+            for class in 0..CLASSES as u16 {
+                let count =
+                    data.test_split().labels().iter().filter(|label| **label == class).count();
                 assert!((1..=most).contains(&count), "{seed}: {count} of {size}");
             }
         }
@@ -210,7 +211,7 @@ fn after_training_on_everything_there_is_no_score_or_a_warning() {
     for (count, is_listed) in [(300, true), (6000, false)] {
         let set = Set::new(1, count);
         let (all, _) = set.read(Kind::Rows, 0.0, SplitPlan::default());
-        assert_eq!((all.train_labels().len(), all.shape().test), (count, 0));
+        assert_eq!((all.train_split().labels().len(), all.shape().test), (count, 0));
         let plan = SplitPlan::new(SplitRule::Stable, Some(record(&all).seen()));
         let (data, tested) = set.read(Kind::Rows, 0.1, plan);
         assert_eq!(tested.is_empty(), is_listed);

@@ -10,11 +10,12 @@ use crate::backbone::frozen_op::{FrozenOp, run_stage};
 use crate::numerics::matrix::{flat, flat_mut, matrix};
 use crate::numerics::reductions::dot;
 use crate::ops::Pooling;
+use crate::samples::widened;
 use crate::tests::Scoped;
 use crate::{
-    Activations, Answers, Architecture, Buffers, Change, Delta, Encoding, Fidelity, FirstInput,
-    FrozenNetwork, Inline, Mean, Network, NetworkSpec, Objective, Optimizer, Precision, Rounding,
-    Shard, ShardState, Workers, decode, encode,
+    Activations, Answers, Architecture, Batch, Buffers, Change, Delta, Encoding, Fidelity,
+    FrozenNetwork, Inline, LayerInput, Mean, Network, NetworkSpec, Objective, Optimizer, Precision,
+    Rounding, Shard, ShardState, Workers, decode, encode,
 };
 
 const PHOTOS: usize = 12;
@@ -67,7 +68,13 @@ fn loss_and_gradients(spec: &NetworkSpec, mut state: ShardState) -> (f32, Vec<Ve
         states: made_up_rows("tokens", spec.input_width(TUNED)),
         logits: Array2::zeros((PHOTOS, spec.output_logits())),
     };
-    let (_, report) = state.train(spec, TUNED, &input, &labels(), &mut Buffers::default(), &Inline);
+    let (_, report) = state.learn(
+        spec,
+        TUNED,
+        &LayerInput::from_outputs(&input, &widened(&labels())),
+        &mut Buffers::default(),
+        &Inline,
+    );
     (
         report.loss,
         state.iter().map(|parameter| parameter.first.iter().map(|x| -10.0 * x).collect()).collect(),
@@ -121,8 +128,8 @@ fn the_gradients_are_those_of_finite_differences() {
 
 fn trained(spec: &NetworkSpec, steps: u64, workers: &dyn Workers) -> Network {
     let mut network = Network::init(spec.clone());
-    let input = FirstInput::new(spec, photos(), labels(), Vec::new());
-    (0..steps).for_each(|_| drop(network.train_step(&input, workers)));
+    let input = Batch::new(spec, photos(), widened(&labels()), Vec::new());
+    (0..steps).for_each(|_| drop(network.learn(&LayerInput::from_batch(&input), workers)));
     network
 }
 
@@ -144,8 +151,8 @@ fn stateless_steps_learn_and_their_bytes_are_pinned_on_any_threads() {
     let spec = NetworkSpec { optimizer: Optimizer::Muon, ..spec() };
     let network = trained(&spec, spec.steps, &Inline);
     assert!(network == trained(&spec, spec.steps, &Scoped(3)));
-    let input = FirstInput::new(&spec, photos(), labels(), Vec::new());
-    let loss = network.clone().train_step(&input, &Inline).0[1].loss;
+    let input = Batch::new(&spec, photos(), widened(&labels()), Vec::new());
+    let loss = network.clone().learn(&LayerInput::from_batch(&input), &Inline).0[1].loss;
     assert!(loss < 0.9, "chance is 1.1: {loss}");
     if Rounding::measured().is_usual() {
         assert_eq!(&network.model_hash().to_hex()[..16], "6097145cc2d5cd4f");
@@ -185,7 +192,7 @@ fn the_published_tensors_give_the_same_answers_without_adapters() {
     let mut network = trained(&spec, spec.steps, &Inline);
     network.calibrate(0.5);
     let tensors = network.to_published().unwrap();
-    let mut below = FirstInput::new(&spec, photos(), labels(), Vec::new()).pixels;
+    let mut below = Batch::new(&spec, photos(), widened(&labels()), Vec::new()).pixels;
     let mut features = Array2::zeros((PHOTOS, 0));
     for ops in [0, 1].map(|layer| spec.ops(layer)) {
         let weights: Vec<_> =
@@ -225,11 +232,11 @@ fn the_validation_changes_no_weight_and_its_answers_survive_a_merge() {
 fn signed_outputs_travel_and_missing_weights_are_a_fault() {
     let first = Shard { layer: 0, index: 0 };
     let step = |spec: &NetworkSpec| {
-        let input = FirstInput::new(spec, photos(), labels(), Vec::new());
-        ShardState::init(spec, first).train_first(
+        let input = Batch::new(spec, photos(), widened(&labels()), Vec::new());
+        ShardState::init(spec, first).learn(
             spec,
             first,
-            &input,
+            &LayerInput::from_batch(&input),
             &mut Buffers::default(),
             &Inline,
         )

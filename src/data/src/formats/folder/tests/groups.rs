@@ -43,7 +43,7 @@ fn subjects(images: &crate::Images, samples: impl Iterator<Item = u32>) -> BTree
 }
 
 fn splits_are_apart(data: &Data) -> bool {
-    let tested = subjects(data.test(1).0, 0..data.shape().test);
+    let tested = subjects(data.test(1), 0..data.shape().test);
     subjects(data.train(1), 0..data.shape().train).is_disjoint(&tested)
 }
 
@@ -114,6 +114,6 @@ fn what_a_model_has_seen_is_left_out_with_its_group() {
     let seen = one_of_each.into_values().collect::<BTreeSet<_>>().into();
     let split = SplitPlan { overlap: Overlap::LeaveOut, ..SplitPlan::default() };
     let unseen = read(&dir, 1.0, &Hints { seen, split, ..Hints::default() });
-    let tested = &trained.files()[trained.train_labels().len()..];
+    let tested = &trained.files()[trained.train_split().labels().len()..];
     assert_eq!(unseen.files(), tested);
 }

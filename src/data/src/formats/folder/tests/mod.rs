@@ -89,9 +89,9 @@ fn samples_are_ordered_by_their_names() {
     assert_eq!((shape.classes, shape.train, shape.test), (2, 5, 2));
     let first = |i| data.train(1).row(i)[0];
     // The first of each class, the second of each, and so on.
-    assert_eq!(data.train_labels(), [0, 1, 0, 1, 0]);
+    assert_eq!(data.train_split().labels(), [0, 1, 0, 1, 0]);
     assert_eq!([0, 1, 2, 3, 4].map(first), [10, 20, 11, 21, 12]);
-    let (images, labels) = data.test(1);
+    let (images, labels) = (data.test(1), data.test_split().labels());
     assert_eq!((images.row(0)[0], images.row(1)[0], labels), (13, 22, &[0, 1][..]));
 }
 
@@ -110,7 +110,7 @@ fn a_folder_and_its_archives_are_one_set() {
         let archive = open(&file).unwrap();
         assert_eq!(archive.id(), data.id(), "{name}");
         assert_eq!(archive.train(1).row(3), data.train(1).row(3));
-        assert_eq!(archive.train_labels(), data.train_labels());
+        assert_eq!(archive.train_split().labels(), data.train_split().labels());
     }
     let around = tempfile::tempdir().unwrap();
     fs::rename(dir.path(), around.path().join("animals-1.0")).unwrap();
@@ -129,7 +129,7 @@ fn a_class_may_have_no_image_here() {
     let whole = open(all.path()).unwrap();
     for path in [few.path(), &packed] {
         let data = open(path).unwrap();
-        assert_eq!((data.shape().classes, data.train_labels()), (2, &[1, 1][..]));
+        assert_eq!((data.shape().classes, data.train_split().labels()), (2, &[1, 1][..]));
         assert_eq!(data.form(2), whole.form(2), "a network can learn from both");
     }
     fs::rename(few.path().join("train/cat"), few.path().join("train/cow")).unwrap();
@@ -216,7 +216,7 @@ fn grey_images_among_colour_ones_become_colour() {
     assert_eq!(data.train(1).row(6), [255; 18], "what is transparent is white");
     let grey = Reading { colour: true, ..Reading::default() };
     let data = super::open(small().path(), &grey, &Hints::default(), &mut |_, _| Ok(())).unwrap();
-    assert_eq!(data.test(1).0.row(1), [22; 18]);
+    assert_eq!(data.test(1).row(1), [22; 18]);
 }
 
 /// Two class folders of 20 images each.
@@ -234,10 +234,10 @@ fn without_a_test_split_a_share_of_each_class_is_held_out() {
     let dir = flat(|i| format!("{i}.png"));
     let data = open(dir.path()).unwrap();
     assert_eq!((data.names().join(" ").as_str(), data.shape().train), ("cats dogs", 36));
-    assert_eq!(data.test_labels(), [0, 1, 0, 1]);
+    assert_eq!(data.test_split().labels(), [0, 1, 0, 1]);
     let greys =
         |images: &crate::Images| (0..images.count()).map(|i| images.row(i)[0]).collect::<Vec<_>>();
-    let mut all = [greys(data.train(1)), greys(data.test(1).0)].concat();
+    let mut all = [greys(data.train(1)), greys(data.test(1))].concat();
     all.sort_unstable();
     assert!(all.into_iter().eq(0..40));
     // Only the content matters, not the paths.

@@ -143,7 +143,7 @@ fn nested_images_belong_to_the_class() {
     put(dir.path(), "train/c/more/3.jfif", &png(3, 2, &[6]));
     let (_, found) = same(dir.path()).unwrap();
     assert!(found.contains("5 images") && found.contains("3 classes: a, b, c"), "{found}");
-    assert_eq!(open(dir.path(), false).unwrap().train_labels(), [0, 1, 2, 0, 0]);
+    assert_eq!(open(dir.path(), false).unwrap().train_split().labels(), [0, 1, 2, 0, 0]);
 }
 
 #[test]
@@ -198,7 +198,7 @@ fn a_test_split_alone_can_be_evaluated() {
     for path in [dir.path(), file.path()] {
         let data = open(path, true).unwrap();
         assert_eq!((data.names().concat().as_str(), data.shape().train), ("ab", 0));
-        assert_eq!((data.train(1).count(), data.test(1).1), (0, &[0, 1, 0][..]));
+        assert_eq!((data.train(1).count(), data.test_split().labels()), (0, &[0, 1, 0][..]));
         assert!(data.found().unwrap().contains("3 images to test on, none to train on"));
         assert!(open(path, false).unwrap_err().to_string().contains("no folder train/"));
     }

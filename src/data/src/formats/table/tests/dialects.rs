@@ -159,7 +159,7 @@ fn the_rows_of_a_patient_stay_together_or_are_noticed() {
     let data = says(&table("patient,a,b,c,kind", row), "rows with the same `patient`");
     let patients = |rows: &Images| (0..rows.count()).map(|at| rows.row(at)[1]).collect::<Vec<_>>();
     assert!(
-        patients(data.test(1).0).iter().all(|patient| !patients(data.train(1)).contains(patient))
+        patients(data.test(1)).iter().all(|patient| !patients(data.train(1)).contains(patient))
     );
     assert_eq!((data.table().len(), data.shape().test), (3, 21));
     says(&table("d,a,b,c,kind", row), "near copies in the training split");

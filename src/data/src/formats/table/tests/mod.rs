@@ -189,7 +189,7 @@ fn test_csv_is_scaled_like_train_csv() {
         )
     };
     let data = open().unwrap();
-    assert_eq!((data.shape().train, data.test(1).0.row(0)), (4, &[128][..]));
+    assert_eq!((data.shape().train, data.test(1).row(0)), (4, &[128][..]));
     write("test.csv", "kind,x\nc,2\n");
     let error = open().unwrap_err().to_string();
     assert!(error.contains("line 2, column `kind`: the class `c` is not in train.csv"), "{error}");
