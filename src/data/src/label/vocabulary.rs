@@ -149,6 +149,10 @@ pub(crate) fn list_rank(header: &str) -> Option<usize> {
     }
 }
 
+pub(crate) fn may_name_label_or_text(name: &str) -> bool {
+    may_name_label(name) || announces_text(name)
+}
+
 /// Whether labels often have this name, although inputs may too.
 pub(crate) fn may_name_label(name: &str) -> bool {
     label_rank(name).or_else(|| list_rank(name)).is_some() || ends_in(name, TEXT_LABELS)

@@ -19,7 +19,7 @@ use super::{
 use crate::{
     contents::names::partitions,
     formats::table::{ColumnType, Expected},
-    label::vocabulary::{label_rank, may_name_label},
+    label::vocabulary::{label_rank, may_name_label, may_name_label_or_text},
     text::{percent_decoded, shown},
 };
 
@@ -37,6 +37,8 @@ pub(super) struct Columns {
     pub(super) types: Vec<(usize, ColumnType)>,
     pub(super) photos: Option<(usize, Leaf)>,
     pub(super) unread: Vec<String>,
+    /// The path of a value within a struct that is named like a label or a text.
+    pub(super) nested: Option<String>,
     /// Those of the unread columns that hold photos too.
     pub(super) other_photos: Vec<String>,
     pub(super) remarks: Vec<String>,
@@ -92,7 +94,7 @@ pub(super) fn choose(
         described.insert(about["field_name"].as_str().unwrap_or_default(), (at, about));
     }
     let about = |name: &str| described.get(name).map_or(&Value::Null, |(_, about)| about);
-    let mut columns = Columns::default();
+    let mut columns = Columns { nested: nested_label(footer), ..Columns::default() };
     for (at, field) in footer.fields.iter_mut().enumerate() {
         let [leaf] = &mut field.leaves[..] else { continue };
         let arrow = Place::of_column(&footer.arrow, at);
@@ -149,6 +151,15 @@ pub(super) fn choose(
 
     columns.set_nulls(expected);
     Ok(columns)
+}
+
+fn nested_label(footer: &Footer) -> Option<String> {
+    footer.fields.iter().find_map(|field| {
+        let nested = field.leaves.iter().filter(|leaf| leaf.depth > 0);
+        let key =
+            nested.map(|leaf| leaf.descriptor.name()).find(|key| may_name_label_or_text(key))?;
+        Some(format!("{}.{key}", field.name))
+    })
 }
 
 /// Adds the columns that the folders above `file` stand for. `place` gives a column's index in the original table.

@@ -146,7 +146,11 @@ impl ParquetFile {
                  for --task multilabel; or learn another column (--target COLUMN)",
                 shown(name)
             ))),
-            _ => Ok(()),
+            _ => {
+                let nested = self.columns.nested.as_ref();
+                let doubt = nested.and_then(|path| expected.doubt_of_nested(self.names(), path));
+                doubt.map_or(Ok(()), |reason| Err(invalid(&reason)))
+            }
         }
     }
 

@@ -19,7 +19,7 @@ use crate::{
         declarations::Declarations,
         hints::{Hints, TextColumns},
     },
-    text::thousands,
+    text::{shown, thousands},
 };
 
 /// The limits of a table in memory. A longer CSV file is read in blocks.
@@ -178,6 +178,18 @@ impl Expected {
             self.is_target(name)
                 || self.names.contains(name)
                 || (is_guessed && self.rank(name) < best && !has_name(&self.ignored, name))
+        })
+    }
+
+    /// Why the label is not guessed among the flat columns, given the `path` of a nested value that is named like a label or a text.
+    pub(crate) fn doubt_of_nested(&self, header: &[String], path: &str) -> Option<String> {
+        let is_label_open = self.targets.is_empty() && !self.is_question && !self.is_list;
+        (is_label_open && !header.iter().any(|name| may_name_label(name))).then(|| {
+            format!(
+                "`{}` lies in a nested object, which is not read, so it is not clear which column is the label; flatten \
+                 the rows, as pandas' json_normalize does, or name a flat column with --target COLUMN",
+                shown(path)
+            )
         })
     }
 

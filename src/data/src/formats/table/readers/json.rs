@@ -25,7 +25,7 @@ use crate::{
     },
     label::{
         targets::Task,
-        vocabulary::{announces_text, label_rank, may_name_label},
+        vocabulary::{label_rank, may_name_label, may_name_label_or_text},
     },
     limits::MAX_PIXELS,
     summary::{counted, listed_names},
@@ -244,25 +244,6 @@ impl<'a> Objects<'a> {
         Ok(new)
     }
 
-    /// Fails if a flat column would be guessed as the label, while that may lie in a nested object.
-    fn check_hidden(&self, header: &[String]) -> Result<(), DataError> {
-        let expected = self.expected;
-        let is_label_open =
-            expected.targets.is_empty() && !expected.is_question && !expected.is_list;
-        if let Some(path) = &self.hidden
-            && is_label_open
-            && !header.iter().any(|name| may_name_label(name))
-        {
-            let reason = format!(
-                "`{}` lies in a nested object, which is not read, so it is not clear which column is the label; flatten \
-                 the rows, as pandas' json_normalize does, or name a flat column with --target COLUMN",
-                shown(path)
-            );
-            return Err(refused(self.file, reason));
-        }
-        Ok(())
-    }
-
     fn finish(mut self) -> Result<Parsed, DataError> {
         let expected = self.expected;
         let keeps_types = !expected.is_untyped;
@@ -315,7 +296,10 @@ impl<'a> Objects<'a> {
             return Err(refused(self.file, reason));
         }
 
-        self.check_hidden(&header)?;
+        if let Some(reason) = self.hidden.and_then(|path| expected.doubt_of_nested(&header, &path))
+        {
+            return Err(refused(self.file, reason));
+        }
         if self.order.is_empty() {
             return Err(refused(self.file, format!("it is JSON without rows; {FLAT_ROWS}")));
         }
@@ -351,7 +335,7 @@ fn hidden_key(value: &RawValue, depth: usize) -> Option<String> {
     }
     parts.as_chunks().0.iter().find_map(|[key, value]| {
         let key = unquoted(key.get());
-        let is_telling = may_name_label(&key) || announces_text(&key);
+        let is_telling = may_name_label_or_text(&key);
         let rest = hidden_key(value, depth + 1).or(is_telling.then(String::new))?;
         Some(format!(".{key}{rest}"))
     })
