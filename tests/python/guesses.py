@@ -25,10 +25,10 @@ def run(program, *words):
     return subprocess.run([program, *words], check=True, capture_output=True, text=True).stdout
 
 
-def table(random, walks):
+def table(random, walks, step):
     """Only `b` has blanks."""
     rows = pd.DataFrame({
-        "day": pd.date_range("2021-06-01", periods=ROWS),
+        "day": pd.date_range("2021-06-01", periods=ROWS, freq=step),
         "a": random.lognormal(size=ROWS).round(2),
         "b": np.where(random.random(ROWS) < 0.1, 777, random.normal(size=ROWS).round(2)),
         "kind": random.choice(["x", "y", "z"], ROWS),
@@ -42,6 +42,8 @@ def spoilt(random, rows):
     for column, cells in {"a": [np.nan, -999, 777, 5000, -40], "b": [np.nan, 777, -999], "kind": [None, "w"]}.items():
         for cell in cells:
             rows.loc[random.choice(ROWS, 8), column] = cell
+    rows.loc[:9, "day"] += pd.DateOffset(years=1)
+    rows.loc[10:19, "day"] -= pd.DateOffset(months=1)
     return rows
 
 
@@ -59,7 +61,8 @@ def check(program, seed):
 
     random = np.random.default_rng(seed)
     walks = seed % 2 == 1
-    rows = table(random, walks)
+    # A training of hours lies within one year and one month, so neither is an input.
+    rows = table(random, walks, "h" if seed % 4 == 3 else "D")
     rows.to_csv("t.csv", index=False)
     asked = spoilt(random, rows)
     asked.to_csv("new.csv", index=False)
@@ -71,6 +74,7 @@ def check(program, seed):
     guesses = said.guess.notna().to_numpy()
     assert np.array_equal(guesses, np.isnan(expected[:, 1])) and guesses[asked.a == -999].all()
     assert not guesses[asked.b == 777].all() and (guesses[-30:].all() or not walks)
+    assert guesses[10:20].all() or not walks
 
     session = onnxruntime.InferenceSession("m.onnx")
     fields = json.loads(session.get_modelmeta().custom_metadata_map["ffp2p.table"])
@@ -95,5 +99,5 @@ if __name__ == "__main__":
     sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "src/python"))
     with tempfile.TemporaryDirectory() as scratch:
         os.chdir(scratch)
-        for own in sys.argv[2:] or [1, 2]:
+        for own in sys.argv[2:] or [1, 2, 3]:
             check(built, int(own))

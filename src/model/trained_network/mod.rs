@@ -33,7 +33,7 @@ use super::{
 };
 use crate::{
     backbone::{Extractor, attach_frozen},
-    data::{Background, Column, Frame, Images, gather, lfs_pointer},
+    data::{Background, Column, Domain, Frame, Images, gather, lfs_pointer},
     env::Env,
     ff::{
         Layers, LinearProbe, Network, NetworkSpec, Shard, ShardState, Workers, answer, hash_layers,
@@ -285,6 +285,11 @@ impl Model {
             metadata.insert("ffp2p.tokenizer".to_owned(), encoder.exported_tokenizer()?);
         }
 
+        if matches!(format, FileKind::Onnx | FileKind::Html) && !form.table.is_empty() {
+            let mut fields = table_fields(&form.table);
+            fields.extend(Domain::new(&form.table, &self.spec.hints()).constant_parts());
+            metadata.insert("ffp2p.table".to_owned(), json!(fields).to_string());
+        }
         if format == FileKind::Html && !form.table.is_empty() {
             metadata.insert("ffp2p.domain".to_owned(), domain_in_json(&self.spec));
         }
@@ -346,13 +351,7 @@ impl Model {
             entries.push(("ffp2p.photo", photo.to_string()));
         }
         if !form.table.is_empty() {
-            let fields: Vec<_> = Column::fields(&form.table)
-                .map(|(input, _)| Column {
-                    name: input.name.trim_end().to_owned(),
-                    ..input.clone()
-                })
-                .collect();
-            entries.push(("ffp2p.table", json!(fields).to_string()));
+            entries.push(("ffp2p.table", json!(table_fields(&form.table)).to_string()));
         }
         if form.has_texts() {
             entries.push(("ffp2p.texts", json!(Column::text_names(&form.table)).to_string()));
@@ -499,6 +498,12 @@ impl<F: FnMut(ShardId) -> Option<Bytes>> Layers for Stored<'_, F> {
     fn heads(&mut self, layer: usize) -> Result<Vec<Array2<f32>>, ModelError> {
         self.read(layer, checkpoint::decode_head)
     }
+}
+
+/// The numbers of a row, as the metadata of a file names them.
+fn table_fields(inputs: &[Column]) -> Vec<Column> {
+    let fields = Column::fields(inputs).map(|(input, _)| input);
+    fields.map(|input| Column { name: input.name.trim_end().to_owned(), ..input.clone() }).collect()
 }
 
 #[cfg(test)]

@@ -80,6 +80,11 @@ impl DatePart {
         })
     }
 
+    /// The parts that are more significant than this one.
+    pub(crate) fn above(self) -> impl Iterator<Item = Self> {
+        (0..self.part).map(move |part| Self { part, ..self }).filter(|part| !part.is_weekday())
+    }
+
     pub(crate) fn is_weekday(self) -> bool {
         PARTS[self.part] == "weekday"
     }

@@ -193,6 +193,24 @@ impl Period {
         Some([first?, last?])
     }
 
+    /// The parts of the time above its first input, such as the year of a training that lay within one. The `mean` of
+    /// each is its number in the training.
+    pub(crate) fn constant_parts(&self, first_input: &[Column]) -> Vec<Column> {
+        let start = Moment::parse(&self.ends[0], false);
+        let Some(((name, first), start)) = Column::date_part(first_input).zip(start) else {
+            return Vec::new();
+        };
+        let parts = first.above().filter_map(|part| {
+            Some(Column {
+                name: part.name(name),
+                mean: part.of(start)?,
+                deviation: 1.0,
+                text: None,
+            })
+        });
+        parts.collect()
+    }
+
     pub(crate) fn in_words(&self, lacks_time: bool) -> String {
         let name = shown(&self.column);
         if lacks_time {

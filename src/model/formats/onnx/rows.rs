@@ -13,6 +13,8 @@ pub(super) struct Row<'a> {
     domain: &'a Domain<'a>,
     /// `None` if the model reads only texts.
     fields: Option<OnnxValue>,
+    /// The numbers for [`Domain::constant_parts`], if it has any.
+    constant_parts: Option<OnnxValue>,
 }
 
 /// A constant with a number for each field.
@@ -55,12 +57,19 @@ fn exceeds(graph: &mut Graph, one: &OnnxValue, other: &OnnxValue) -> OnnxValue {
 
 impl<'a> Row<'a> {
     pub(super) fn new(graph: &mut Graph, domain: &'a Domain<'a>) -> Self {
-        let count = domain.columns().iter().map(ColumnDomain::field_count).sum();
+        let count: usize = domain.columns().iter().map(ColumnDomain::field_count).sum();
         if count == 0 {
-            return Self { domain, fields: None };
+            return Self { domain, fields: None, constant_parts: None };
         }
 
-        let mut fields = graph.input("row", Number::F64, &[count]);
+        let width = count + domain.constant_parts().len();
+        let mut fields = graph.input("row", Number::F64, &[width]);
+        let mut constant_parts = None;
+        if width > count {
+            constant_parts = Some(gather(graph, &fields, count as i64..width as i64));
+            fields = gather(graph, &fields, 0..count as i64);
+        }
+
         let most = domain.columns().iter().map(|column| column.codes().len()).max();
         for at in 0..most.unwrap_or(0) {
             let code =
@@ -70,7 +79,7 @@ impl<'a> Row<'a> {
             let missing = graph.doubles(&[f64::NAN]);
             fields = graph.op("Where", &[&is_code, &missing, &fields]);
         }
-        Self { domain, fields: Some(fields) }
+        Self { domain, fields: Some(fields), constant_parts }
     }
 
     /// A number for each of the `inputs` before the texts. It is NaN for a blank that the model has learnt.
@@ -133,7 +142,7 @@ impl<'a> Row<'a> {
         found
     }
 
-    /// For each end of the training's period, 1 for the rows beyond it.
+    /// Counts that are above 0 for the rows beyond an end of the training's period.
     fn outside_period(&self, graph: &mut Graph, fields: &OnnxValue) -> Vec<OnnxValue> {
         if self.domain.columns().iter().all(|column| column.period.is_none()) {
             return Vec::new();
@@ -159,6 +168,15 @@ impl<'a> Row<'a> {
             let signs = graph.op("Mul", &[&signs, &weights]);
             sum(graph, &signs)
         });
-        vec![exceeds(graph, &zero, &first), exceeds(graph, &last, &zero)]
+        let mut outside = vec![exceeds(graph, &zero, &first), exceeds(graph, &last, &zero)];
+
+        if let Some(parts) = &self.constant_parts {
+            let trained = Vec::from_iter(self.domain.constant_parts().iter().map(|part| part.mean));
+            let trained = graph.doubles(&trained);
+            for beyond in [exceeds(graph, parts, &trained), exceeds(graph, &trained, parts)] {
+                outside.push(sum(graph, &beyond));
+            }
+        }
+        outside
     }
 }

@@ -145,6 +145,14 @@ impl<'a> Domain<'a> {
         &self.columns
     }
 
+    /// The parts of a series' time that are no inputs, because they were constant in training. A row is outside the period
+    /// unless each equals its `mean`, so an exported model asks for them after its inputs.
+    pub fn constant_parts(&self) -> Vec<Column> {
+        let first = self.columns.iter().find(|column| column.period.is_some());
+        let found = self.period.as_ref().zip(first);
+        found.map(|(period, first)| period.constant_parts(first.inputs)).unwrap_or_default()
+    }
+
     /// Whether the target drifts, and no input tells the time of a row. Every answer is a guess then.
     pub fn lacks_time(&self) -> bool {
         self.period.is_some() && self.columns.iter().all(|column| column.period.is_none())

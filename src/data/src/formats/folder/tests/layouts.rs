@@ -81,7 +81,7 @@ fn the_frames_of_a_burst_stay_on_one_side() {
     }
     let data = read(dir.path(), false, &Hints::default());
     let train = data.train(1);
-    let (test, _) = (data.test(1), data.test_split().labels());
+    let test = data.test(1);
     let is_shared = |at| (0..train.count()).any(|other| train.row(other)[0] == test.row(at)[0]);
     assert_eq!((test.count(), (0..15).any(is_shared)), (15, false));
     assert!(!data.found().unwrap().contains("accuracy may be too high"));
