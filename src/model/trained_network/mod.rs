@@ -285,7 +285,7 @@ impl Model {
             metadata.insert("ffp2p.tokenizer".to_owned(), encoder.exported_tokenizer()?);
         }
 
-        if matches!(format, FileKind::Onnx | FileKind::Html) && !form.table.is_empty() {
+        if format == FileKind::Onnx && !form.table.is_empty() {
             let mut fields = table_fields(&form.table);
             fields.extend(Domain::new(&form.table, &self.spec.hints()).constant_parts());
             metadata.insert("ffp2p.table".to_owned(), json!(fields).to_string());

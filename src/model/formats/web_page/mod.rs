@@ -58,10 +58,7 @@ pub(crate) fn domain_in_json(spec: &Spec) -> String {
             "limits": limits, "missing": column.missing, "codes": column.codes(),
         })
     });
-    let constant_parts = domain.constant_parts().into_iter().map(|part| {
-        json!({ "knows_blanks": true, "limits": [part.mean, part.mean], "missing": [], "codes": [] })
-    });
-    json!(Vec::from_iter(columns.chain(constant_parts))).to_string()
+    json!(Vec::from_iter(columns)).to_string()
 }
 
 /// `path` is where the file will be, and gives the page its title. The classes that `order` names come first.

@@ -145,8 +145,8 @@ impl<'a> Domain<'a> {
         &self.columns
     }
 
-    /// The parts of a series' time that are no inputs, because they were constant in training. A row is outside the period
-    /// unless each equals its `mean`, so an exported model asks for them after its inputs.
+    /// The leading parts of a series' time that are no inputs, because they were constant in training. A row is outside the period
+    /// unless each equals its `mean`, so an ONNX file asks for them after its inputs.
     pub fn constant_parts(&self) -> Vec<Column> {
         let first = self.columns.iter().find(|column| column.period.is_some());
         let found = self.period.as_ref().zip(first);
