@@ -276,8 +276,9 @@ def test_a_sweep_takes_a_metric_and_gives_the_warnings_of_later_runs():
     assert runs.batch_size.min() == 16 and 200 < runs.batch_size.max() < len(X) and list(model.history_) == ["accuracy"]
 
 
-def test_a_label_within_a_struct_is_not_replaced_by_a_flat_column(tmp_path):
-    rows = [{"size": at % 7, "user": at % 3, "result": {"label": "ab"[at % 2], "score": 0.5}} for at in range(60)]
+@pytest.mark.parametrize("labels", [["a", "b"], [["a"], ["b"]]])
+def test_a_label_within_a_struct_is_not_replaced_by_a_flat_column(tmp_path, labels):
+    rows = [{"size": at % 7, "user": at % 3, "result": {"label": labels[at % 2], "score": 0.5}} for at in range(60)]
     pq.write_table(pa.Table.from_pylist(rows), tmp_path / "export.parquet")
     with pytest.raises(ffp2p.DataError, match="result.label"):
         ffp2p.Classifier(epochs=1).fit(tmp_path / "export.parquet")

@@ -149,8 +149,9 @@ pub(crate) fn list_rank(header: &str) -> Option<usize> {
     }
 }
 
+/// For a key within a nested object, where `y` is mostly a coordinate.
 pub(crate) fn may_name_label_or_text(name: &str) -> bool {
-    may_name_label(name) || announces_text(name)
+    (may_name_label(name) && loose_name(name) != "y") || announces_text(name)
 }
 
 /// Whether labels often have this name, although inputs may too.

@@ -182,6 +182,8 @@ pub(super) struct Field {
     pub(super) name: String,
     pub(super) is_marked_list: bool,
     pub(super) leaves: Vec<Leaf>,
+    /// The names of all that is nested in it.
+    pub(super) inner_names: Vec<String>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -199,12 +201,15 @@ fn read_schema(elements: &mut dyn Iterator<Item = Fields>) -> io::Result<Vec<Fie
     let mut first = 0;
     for _ in 0..count {
         let element = elements.next().ok_or_else(damaged)?;
-        let mut leaves = Vec::new();
-        descend(&element, elements, Levels::default(), first, &mut leaves)?;
-        first += leaves.len();
-        let name = String::from_utf8_lossy(element.bytes(4)).into_owned();
-        let is_marked_list = element.number(6) == Some(3) || element.child(10).has(3);
-        fields.push(Field { name, is_marked_list, leaves });
+        let mut field = Field {
+            name: String::from_utf8_lossy(element.bytes(4)).into_owned(),
+            is_marked_list: element.number(6) == Some(3) || element.child(10).has(3),
+            leaves: Vec::new(),
+            inner_names: Vec::new(),
+        };
+        descend(&element, elements, Levels::default(), first, &mut field)?;
+        first += field.leaves.len();
+        fields.push(field);
     }
     Ok(fields)
 }
@@ -214,7 +219,7 @@ fn descend(
     elements: &mut dyn Iterator<Item = Fields>,
     mut levels: Levels,
     first: usize,
-    leaves: &mut Vec<Leaf>,
+    field: &mut Field,
 ) -> io::Result<()> {
     let repetition = element.size(3)?;
     levels.definition += i16::from(repetition != REQUIRED);
@@ -224,14 +229,16 @@ fn descend(
     }
     let children = element.size(5).unwrap_or(0);
     if children == 0 && element.has(1) {
-        let index = first + leaves.len();
+        let index = first + field.leaves.len();
         at_most(index + 1, MAX_COLUMNS, "or more columns", "write fewer")?;
-        leaves.push(leaf(element, levels, index)?);
+        field.leaves.push(leaf(element, levels, index)?);
     }
     levels.depth += 1;
     at_most(levels.depth, MAX_NESTING, "or more levels of nested columns", "flatten them")?;
     for _ in 0..children {
-        descend(&elements.next().ok_or_else(damaged)?, elements, levels, first, leaves)?;
+        let child = elements.next().ok_or_else(damaged)?;
+        field.inner_names.push(String::from_utf8_lossy(child.bytes(4)).into_owned());
+        descend(&child, elements, levels, first, field)?;
     }
     Ok(())
 }

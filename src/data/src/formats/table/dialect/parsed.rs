@@ -158,7 +158,7 @@ impl Expected {
     ) -> Vec<&'static str> {
         let is_named = header.iter().any(|name| self.is_target(name));
         let has_label = header.iter().any(|name| label_rank(name) == Some(0));
-        let last = header.iter().rposition(|name| !has_label && !has_name(&self.ignored, name));
+        let last = header.iter().rposition(|name| !has_label && !self.ignores(name));
         let mut nulls = Vec::new();
         for (column, name) in header.iter().enumerate() {
             let may_be_guessed = self.is_list || label_rank(name).is_some() || last == Some(column);
@@ -181,10 +181,17 @@ impl Expected {
         })
     }
 
+    pub(crate) fn ignores(&self, column: &str) -> bool {
+        has_name(&self.ignored, column)
+    }
+
     /// Why the label is not guessed among the flat columns, given the `path` of a nested value that is named like a label or a text.
     pub(crate) fn doubt_of_nested(&self, header: &[String], path: &str) -> Option<String> {
         let is_label_open = self.targets.is_empty() && !self.is_question && !self.is_list;
-        (is_label_open && !header.iter().any(|name| may_name_label(name))).then(|| {
+        // A weaker name, such as `category`, is chosen only as the last column.
+        let has_flat_label = header.iter().any(|name| label_rank(name).is_some())
+            || header.last().is_some_and(|name| may_name_label(name));
+        (is_label_open && !has_flat_label).then(|| {
             format!(
                 "`{}` lies in a nested object, which is not read, so it is not clear which column is the label; flatten \
                  the rows, as pandas' json_normalize does, or name a flat column with --target COLUMN",

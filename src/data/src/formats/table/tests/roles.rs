@@ -219,5 +219,11 @@ fn a_label_in_a_nested_object_is_not_replaced_by_another_column() {
         &Hints::default(),
         "refused .. `more.result.label` .. --target",
     );
-    says(&rows(r#"{"version":2}"#), &Hints::default(), "label: `user`");
+    for other in [r#"{"version":2}"#, r#"{"x":2,"y":3}"#] {
+        says(&rows(other), &Hints::default(), "label: `user`");
+    }
+
+    let labelled = rows(r#"{"label":"spam"}"#);
+    says(&labelled.replace("\"x\"", "\"category\""), &Hints::default(), "refused .. `more.label`");
+    says(&labelled, &declaring(|hints| hints.ignored = vec!["more".to_owned()]), "label: `user`");
 }
