@@ -8,12 +8,12 @@ use super::{
     joined::Joining,
     names::MAX_LABEL,
     targets::{MAX_LABELS, MAX_TARGET_BYTES, Targets, Task},
-    vocabulary::loose_name,
+    vocabulary::{is_missing, loose_name},
 };
 use crate::{
     conventions::Details,
     limits::memory,
-    source::{hints::Hints, reading::Reading, remark::Remark},
+    source::{declarations::missing_parts, hints::Hints, reading::Reading, remark::Remark},
     text::{composed, shown, thousands},
 };
 
@@ -171,12 +171,15 @@ impl Collector {
         if !reading.test_only {
             let starts = [&0].into_iter().chain(&self.ends);
             let sizes = Vec::from_iter(starts.zip(&self.ends).map(|(start, end)| end - start));
-            // A list or a 0 says that there is no label. An empty cell may be one that nobody has filled in.
-            let is_open = matches!(form, TargetForm::Joined(joining) if joining.is_guessed)
-                && hints.declared.missing.is_empty();
-            match unlabelled_run(&sizes, column) {
-                Some(run) if is_open && !hints.tests_model() => return Err(run),
-                run => doubts.extend(run.filter(|_| hints.declared.missing.is_empty())),
+            if !declares_blanks(hints, column)
+                && let Some(run) = unlabelled_run(&sizes, column)
+            {
+                // A list or a 0 says that there is no label. An empty cell may be one that nobody has filled in.
+                let is_open = matches!(form, TargetForm::Joined(joining) if joining.is_guessed);
+                if is_open && !hints.tests_model() {
+                    return Err(run);
+                }
+                doubts.push(run);
             }
             if let TargetForm::Joined(joining) = form {
                 let are_single = self.names.len() > 1 && sizes.iter().all(|size| *size <= 1);
@@ -270,4 +273,12 @@ impl Collector {
 
 fn require(bytes: u64) -> Result<(), String> {
     memory::require(bytes).map_err(|error| error.to_string())
+}
+
+/// Whether `--missing` says which cells of `column` are unknown, and so what its empty ones mean.
+fn declares_blanks(hints: &Hints, column: &str) -> bool {
+    hints.declared.missing.iter().any(|item| match missing_parts(item) {
+        (Some(name), _) => loose_name(name) == loose_name(column),
+        (None, value) => is_missing(value),
+    })
 }

@@ -69,6 +69,17 @@ impl Declarations {
     }
 }
 
+/// The column that an item of `--missing` is for, if it names one, and its value.
+pub(crate) fn missing_parts(item: &str) -> (Option<&str>, &str) {
+    match item.split_once('=') {
+        // The value `<=7` names no column.
+        Some((column, value)) if column.contains(char::is_alphanumeric) => {
+            (Some(column.trim()), value.trim())
+        }
+        _ => (None, item.trim()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -16,7 +16,7 @@ use crate::{
         record::{ColumnRecord, Period, limits, range_in_words, regression_limits},
     },
     label::{targets::Task, vocabulary::loose_name},
-    source::hints::Hints,
+    source::{declarations::missing_parts, hints::Hints},
     text::shown,
 };
 
@@ -56,7 +56,7 @@ impl<'a> ColumnDomain<'a> {
         let mut cells = Vec::new();
         let mut has_own_code = false;
         for item in &hints.declared.missing {
-            let (name, cell) = missing::parts(item);
+            let (name, cell) = missing_parts(item);
             let own = Column::source(inputs);
             let is_own = name.is_some_and(|name| {
                 name == own || (!names.contains(name) && loose_name(name) == loose_name(own))

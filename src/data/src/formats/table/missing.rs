@@ -1,21 +1,13 @@
 //! The values that the user has declared to be missing.
 
 use super::dialect::{Records, parsed::Parsed};
-use crate::formats::numeral::{Mark, Numeral};
+use crate::{
+    formats::numeral::{Mark, Numeral},
+    source::declarations::missing_parts,
+};
 
 /// Replaces a missing value. It is unknown as an input, as a class, as a number and as a set of labels.
 pub(super) const UNKNOWN: &str = "#N/A";
-
-/// The column that an item of `--missing` is for, if it names one, and its value.
-pub(super) fn parts(item: &str) -> (Option<&str>, &str) {
-    match item.split_once('=') {
-        // The value `<=7` names no column.
-        Some((column, value)) if column.contains(char::is_alphanumeric) => {
-            (Some(column.trim()), value.trim())
-        }
-        _ => (None, item.trim()),
-    }
-}
 
 /// Numbers are compared by value, because programs write -200 as `-200.0` and `-200,0` too.
 pub(super) fn value_of(cell: &str) -> Option<f64> {
@@ -30,7 +22,7 @@ pub(super) fn replaced(
     find: impl Fn(&str) -> Option<usize>,
 ) -> Records {
     let mut by_column = vec![Vec::new(); header.len()];
-    for (name, value) in items.iter().map(|item| parts(item)) {
+    for (name, value) in items.iter().map(|item| missing_parts(item)) {
         let own = name.map(&find);
         for (column, values) in by_column.iter_mut().enumerate() {
             if own.is_none_or(|own| own == Some(column)) {

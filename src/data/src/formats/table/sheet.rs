@@ -31,7 +31,7 @@ use crate::{
     },
     limits::memory,
     source::{
-        declarations::{Declarations, EVERY_COLUMN},
+        declarations::{Declarations, EVERY_COLUMN, missing_parts},
         hints::Hints,
     },
     summary::listed_names,
@@ -123,7 +123,7 @@ impl Sheet {
 
     /// Fails if the user has declared something of a column that is not here.
     pub(super) fn check_declared(&self) -> Result<(), DataError> {
-        let of_missing = self.declared.missing.iter().filter_map(|item| missing::parts(item).0);
+        let of_missing = self.declared.missing.iter().filter_map(|item| missing_parts(item).0);
         let numeric = self.declared.numeric.iter().filter(|name| *name != EVERY_COLUMN);
         for name in
             self.declared.categorical.iter().chain(numeric).map(String::as_str).chain(of_missing)

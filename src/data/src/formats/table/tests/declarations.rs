@@ -200,6 +200,7 @@ fn an_unlabelled_tail_is_refused_with_the_flag_for_each_answer() {
         hints,
         "refused .. 120 samples in a row .. --missing 'extras=' .. 'extras=NA'",
     );
+    says(&unfinished, &missing(Task::Multilabel, "-999"), "refused .. in a row have no label");
     assert_eq!(
         read(&unfinished, &missing(Task::Multilabel, "extras=NA")).unwrap().sample_count(),
         200
