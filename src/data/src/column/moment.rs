@@ -73,17 +73,22 @@ impl Moment {
         Some(Self { day: Some(day), time: None })
     }
 
-    /// Reads `20240517`, `202405171305` or `20240517130530`.
+    /// Reads `20240517`, which may go on with an hour, a minute and a second.
     pub(crate) fn of_digits(cell: &str) -> Option<Self> {
         let digits = cell.trim_suffix(".0");
-        if ![8, 12, 14].contains(&digits.len()) || !digits.bytes().all(|byte| byte.is_ascii_digit())
-        {
+        // Ten digits of an earlier year are today's Unix times.
+        let has_form =
+            [8, 12, 14].contains(&digits.len()) || (digits.len() == 10 && digits >= "19");
+        if !has_form || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
             return None;
         }
         let mut spelt = digits[..4].to_owned();
         for (start, mark) in (4..digits.len()).step_by(2).zip("-- ::".chars()) {
             spelt.push(mark);
             spelt.push_str(&digits[start..start + 2]);
+        }
+        if digits.len() == 10 {
+            spelt.push_str(":00");
         }
         Self::parse(&spelt, false)
     }

@@ -6,6 +6,7 @@ use super::{
     RowNote,
     domain::Domain,
     encoder::{Encoder, MAX_QUOTED},
+    identifiers::NEIGHBOURS,
     rows::LabelledRows,
     time::Clock,
 };
@@ -17,7 +18,7 @@ use crate::{
     error::DataError,
     label::collector::SampleTarget,
     limits::threads,
-    source::hints::Hints,
+    source::{choices::GroupBy, hints::Hints},
     split::Sample,
     text::shown,
 };
@@ -28,6 +29,9 @@ const MAX_COLUMNS: usize = 10_000;
 /// Rows that show whether the target drifts: at least, and about at most.
 const MIN_ROWS: usize = 40;
 const MAX_ROWS: usize = 2000;
+
+/// Stands for the time of a series that has no column for it.
+const ROW_ORDER: &str = "the order of the rows";
 
 /// The period is cut into this many blocks.
 const BLOCKS: usize = 10;
@@ -82,13 +86,8 @@ pub(super) fn record(
     }
 
     let period = match clock {
-        Some(clock) => series.period(clock.column, |row| clock.read(&table.sheet, row).ok()),
-        None => (0..groups.len())
-            .filter(|at| *at == 0 || encoder.position(at - 1) != encoder.position(*at))
-            .filter(|at| Column::date_part(groups[*at]).is_some())
-            .find_map(|at| {
-                series.period(encoder.position(at), |row| Some(encoder.moment(row, at)?.order()))
-            }),
+        Some(clock) => series.period_by_clock(clock),
+        None => series.period_by_dates().or_else(|| series.period_by_file(hints)),
     };
     let uncertain_blanks = series.uncertain_blanks(&columns);
     Ok(Some(DomainRecord { columns, period, uncertain_blanks }))
@@ -128,21 +127,8 @@ impl Series<'_> {
     /// The period of the rows by their `time` in this column, if the target drifts in a way that the other columns do not
     /// explain. Errors within that period then say nothing about later ones.
     fn period(&self, column: usize, time: impl Fn(usize) -> Option<f64>) -> Option<Period> {
-        let sheet = &self.table.sheet;
-        let mut timed =
-            Vec::from_iter(self.rows.iter().filter_map(|row| Some((time(*row)?, *row))));
-        timed.retain(|(time, _)| time.is_finite());
-        if timed.len() < MIN_ROWS {
-            return None;
-        }
-        timed.sort_by(|(one, _), (other, _)| one.total_cmp(other));
-
-        let name = &sheet.names()[column];
-        let some = timed.iter().step_by(timed.len().div_ceil(MAX_ROWS)).map(|(_, row)| *row);
-        if !self.is_drifting(&Vec::from_iter(some), name) {
-            return None;
-        }
-        let ends = [timed[0], timed[timed.len() - 1]].map(|(time, row)| {
+        let name = &self.table.sheet.names()[column];
+        let ends = self.ends_of_drift(&[name], time)?.map(|(time, row)| {
             let mut places = 0..Column::grouped(self.inputs).count();
             let at = places.find(|at| self.encoder.position(*at) == column);
             let moment = at.and_then(|at| self.encoder.moment(row, at));
@@ -151,10 +137,66 @@ impl Series<'_> {
         Some(Period { column: name.clone(), ends })
     }
 
-    /// Whether the errors on these rows, which are in the order of the column `time`, say nothing about later ones.
-    fn is_drifting(&self, rows: &[usize], time: &str) -> bool {
+    fn period_by_clock(&self, clock: Clock) -> Option<Period> {
+        let sheet = &self.table.sheet;
+        let time = |row| clock.read(sheet, row).ok();
+        if !clock.is_split() {
+            return self.period(clock.column, time);
+        }
+
+        // New rows are judged by their year alone, and the training's last one may be incomplete.
+        let name = &sheet.names()[clock.column];
+        let parts = Vec::from_iter(clock.columns().map(|column| sheet.names()[column].as_str()));
+        let [first, last] =
+            self.ends_of_drift(&parts, time)?.map(|(_, row)| sheet.number(row, clock.column));
+        Some(Period {
+            column: name.clone(),
+            ends: [first?, last? - 1.0].map(|year| year.to_string()),
+        })
+    }
+
+    fn period_by_dates(&self) -> Option<Period> {
+        let encoder = self.encoder;
+        Column::grouped(self.inputs)
+            .enumerate()
+            .filter(|(at, _)| *at == 0 || encoder.position(at - 1) != encoder.position(*at))
+            .filter(|(_, column)| Column::date_part(column).is_some())
+            .find_map(|(at, _)| {
+                self.period(encoder.position(at), |row| Some(encoder.moment(row, at)?.order()))
+            })
+    }
+
+    /// For a series whose only time is the order of its file.
+    fn period_by_file(&self, hints: &Hints) -> Option<Period> {
+        if hints.group_by != Some(GroupBy::Column(NEIGHBOURS.to_owned())) {
+            return None;
+        }
+        let ends = self.ends_of_drift(&[], |row| Some(row as f64))?;
+        Some(Period { column: ROW_ORDER.to_owned(), ends: ends.map(|(_, row)| row.to_string()) })
+    }
+
+    /// The first and the last time with its row, if the target drifts. `names` are the columns that tell the time.
+    fn ends_of_drift(
+        &self,
+        names: &[&str],
+        time: impl Fn(usize) -> Option<f64>,
+    ) -> Option<[(f64, usize); 2]> {
+        let mut timed =
+            Vec::from_iter(self.rows.iter().filter_map(|row| Some((time(*row)?, *row))));
+        timed.retain(|(time, _)| time.is_finite());
+        if timed.len() < MIN_ROWS {
+            return None;
+        }
+        timed.sort_by(|(one, _), (other, _)| one.total_cmp(other));
+
+        let some = timed.iter().step_by(timed.len().div_ceil(MAX_ROWS)).map(|(_, row)| *row);
+        self.is_drifting(&Vec::from_iter(some), names).then(|| [timed[0], timed[timed.len() - 1]])
+    }
+
+    /// Whether the errors on these rows, which are in the order of the columns `time`, say nothing about later ones.
+    fn is_drifting(&self, rows: &[usize], time: &[&str]) -> bool {
         let is_used = |at: usize, column: &[Column]| {
-            if Column::source(column) != time {
+            if !time.contains(&Column::source(column)) {
                 return true;
             }
             // A part of the time that has come round twice is a season, and no longer tells when a row was.

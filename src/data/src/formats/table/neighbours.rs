@@ -176,12 +176,15 @@ impl<'a> Targets<'a> {
     fn time<'c>(&self, clocks: &'c [Clock]) -> Option<&'c Clock> {
         let sheet = &self.table.sheet;
         let name = |clock: &Clock| words(&sheet.names()[clock.column]);
-        let (mut dates, others): (Vec<&Clock>, Vec<&Clock>) =
-            clocks.iter().partition(|clock| clock.has_dates());
-        dates.retain(|clock| {
-            clock.has_days(sheet) && !name(clock).iter().any(|word| has_word(BIRTH_NAMES, word))
-        });
         let is_named = |clock: &Clock| ends_in(&sheet.names()[clock.column], TIME_NAMES);
+        let is_date =
+            |clock: &Clock| clock.has_dates() || clock.is_calendar(sheet, is_named(clock));
+        let (mut dates, others): (Vec<&Clock>, Vec<&Clock>) =
+            clocks.iter().partition(|clock| is_date(clock));
+        dates.retain(|clock| {
+            (!clock.has_dates() || clock.has_days(sheet))
+                && !name(clock).iter().any(|word| has_word(BIRTH_NAMES, word))
+        });
         let numbers = others.iter().copied().filter(|clock| {
             is_named(clock) || self.is_in_order(clock) || unix_unit(sheet, clock.column).is_some()
         });
@@ -201,7 +204,7 @@ impl<'a> Targets<'a> {
                     order
                 });
                 self.is_nearer(&in_time, &at_random)
-                    && (clock.has_dates() || self.is_time_axis(&in_time, clock, is_named(clock)))
+                    && (is_date(clock) || self.is_time_axis(&in_time, clock, is_named(clock)))
             })
         })
     }

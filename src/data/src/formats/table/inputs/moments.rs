@@ -100,8 +100,10 @@ impl Moments {
 
     fn as_written(&self, sheet: &Sheet, row: usize) -> Option<Moment> {
         let cell = sheet.cell(row, self.column);
-        let spelt = self.notation.parse(cell).or_else(|| Moment::of_digits(cell));
-        spelt.or_else(|| Moment::of_unix(sheet.number(row, self.column)? / self.unix_unit?))
+        self.notation.parse(cell).or_else(|| match self.unix_unit {
+            Some(unit) => Moment::of_unix(sheet.number(row, self.column)? / unit),
+            None => Moment::of_digits(cell),
+        })
     }
 
     pub(in crate::formats::table) fn at(&self, sheet: &Sheet, row: usize) -> Option<Moment> {

@@ -183,7 +183,7 @@ fn a_new_spelling_of_two_categories_is_neither() {
 fn digits_and_unix_times_are_dates_and_a_day_begins_at_midnight() {
     let data = with_cells(&["2024-01-10 08:00", "2024-03-11 19:30"]);
     assert_eq!(ask_cells(&data, &["2024-01-10"]), ask_cells(&data, &["2024-01-10 00:00"]));
-    for cell in ["202401100800", "20240110080000", "1704873600"] {
+    for cell in ["2024011008", "202401100800", "20240110080000", "1704873600"] {
         assert_eq!(ask_cells(&data, &[cell]), ask_cells(&data, &["2024-01-10 08:00"]), "{cell}");
     }
 }

@@ -99,6 +99,31 @@ fn a_series_is_tested_on_its_latest_rows() {
 }
 
 #[test]
+fn a_trend_is_a_series_however_its_dates_are_spelt() {
+    type Stamp = fn(usize, usize) -> String;
+    let stamps: [(&str, Stamp); 4] = [
+        ("sold", |year, month| format!("{year}{month:02}01")),
+        ("time", |year, month| (((year - 1970) * 12 + month) * 2_630_000).to_string()),
+        ("year,month", |year, month| format!("{year},{month}")),
+        ("Day,Month,Year", |year, month| format!("1,{month},{year}")),
+    ];
+    for (header, stamp) in stamps {
+        let row = |at: usize| {
+            format!(
+                "{},{},{}",
+                stamp(2000 + at / 12, at % 12 + 1),
+                x(at),
+                at as f64 + 9.0 * noise(at)
+            )
+        };
+        let data = read_plain(&table(&format!("{header},x,sales"), row));
+        let details = data.conventions().details();
+        assert!(details.declared.time_column.is_some(), "{header}");
+        assert!(details.domain.as_ref().unwrap().period.is_some(), "{header}");
+    }
+}
+
+#[test]
 fn a_walk_along_any_rising_numbers_is_a_series() {
     let data =
         read_plain(&table("seconds,x,level", |at| format!("{},{},{}", 5 * at, x(at), level(at))));
@@ -144,6 +169,7 @@ fn a_series_without_times_is_tested_on_blocks() {
     let data = read_plain(&table("x,level", |at| format!("{},{}", x(at), level(at))));
     assert_eq!(data.conventions().details().group_by, Some("neighbours".to_owned().into()));
     assert_eq!(data.shape().test % 4, 0);
+    assert!(data.conventions().details().domain.as_ref().unwrap().period.is_some());
 
     let by_site = table("site,x,level", |at| {
         format!("{},{},{}", ["b", "a", "c"][at / 67], x(at), [5.0, 1.0, 9.0][at / 67] + noise(at))
