@@ -94,7 +94,7 @@ pub(super) fn choose(
         described.insert(about["field_name"].as_str().unwrap_or_default(), (at, about));
     }
     let about = |name: &str| described.get(name).map_or(&Value::Null, |(_, about)| about);
-    let mut columns = Columns { nested: nested_label(footer, expected), ..Columns::default() };
+    let mut columns = Columns { nested: nested_label(footer), ..Columns::default() };
     for (at, field) in footer.fields.iter_mut().enumerate() {
         let [leaf] = &mut field.leaves[..] else { continue };
         let arrow = Place::of_column(&footer.arrow, at);
@@ -153,10 +153,10 @@ pub(super) fn choose(
     Ok(columns)
 }
 
-fn nested_label(footer: &Footer, expected: &Expected) -> Option<String> {
+fn nested_label(footer: &Footer) -> Option<String> {
     footer.fields.iter().find_map(|field| {
         let key = field.inner_names.iter().find(|key| may_name_label_or_text(key))?;
-        (!expected.ignores(&field.name)).then(|| format!("{}.{key}", field.name))
+        Some(format!("{}.{key}", field.name))
     })
 }
 

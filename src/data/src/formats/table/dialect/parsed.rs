@@ -158,7 +158,7 @@ impl Expected {
     ) -> Vec<&'static str> {
         let is_named = header.iter().any(|name| self.is_target(name));
         let has_label = header.iter().any(|name| label_rank(name) == Some(0));
-        let last = header.iter().rposition(|name| !has_label && !self.ignores(name));
+        let last = header.iter().rposition(|name| !has_label && !has_name(&self.ignored, name));
         let mut nulls = Vec::new();
         for (column, name) in header.iter().enumerate() {
             let may_be_guessed = self.is_list || label_rank(name).is_some() || last == Some(column);
@@ -179,10 +179,6 @@ impl Expected {
                 || self.names.contains(name)
                 || (is_guessed && self.rank(name) < best && !has_name(&self.ignored, name))
         })
-    }
-
-    pub(crate) fn ignores(&self, column: &str) -> bool {
-        has_name(&self.ignored, column)
     }
 
     /// Why the label is not guessed among the flat columns, given the `path` of a nested value that is named like a label or a text.

@@ -162,11 +162,7 @@ impl<'a> Objects<'a> {
     }
 
     fn push(&mut self, column: usize, value: &RawValue) -> Result<(), DataError> {
-        if self.rows <= SEARCHED_ROWS
-            && self.hidden.is_none()
-            && value.get().starts_with(['{', '['])
-            && !self.expected.ignores(&self.keys[column])
-        {
+        if self.rows <= SEARCHED_ROWS && self.hidden.is_none() {
             self.hidden = hidden_key(value, 0).map(|path| format!("{}{path}", self.keys[column]));
         }
         match value.get().as_bytes() {

@@ -251,5 +251,5 @@ fn a_label_in_a_nested_object_is_not_replaced_by_another_column() {
 
     let labelled = rows(r#"{"label":"spam"}"#);
     says(&labelled.replace("\"x\"", "\"category\""), &Hints::default(), "refused .. `more.label`");
-    says(&labelled, &declaring(|hints| hints.ignored = vec!["more".to_owned()]), "label: `user`");
+    says(&labelled, &declaring(|hints| hints.label = Some("user".to_owned())), "label: `user`");
 }
