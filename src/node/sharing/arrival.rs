@@ -6,10 +6,7 @@
 use std::{
     ops::Range,
     panic::RefUnwindSafe,
-    sync::{
-        Arc, OnceLock,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
+    sync::{Arc, OnceLock, atomic::Ordering::Relaxed},
     thread,
     time::Duration,
 };
@@ -34,8 +31,9 @@ use crate::{
 
 /// A download that ends within this time is simply waited for.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// Once the run is trained, its holders may leave for good. A reader then waits only this long for one.
-const LATE_PATIENCE: Duration = Duration::from_secs(20);
+/// Once the run is trained, its holders may leave for good. A reader then waits only this long for one. After a cut
+/// network, the download finds its peers by itself, which may take a pause of mDNS, a retry and a request's timeout.
+const LATE_PATIENCE: Duration = Duration::from_secs(40);
 const POLL: Duration = Duration::from_millis(20);
 const MAX_EVENTS: usize = 64;
 
@@ -44,7 +42,8 @@ struct Content {
     incoming: Arc<Incoming>,
     /// The whole set, or why there is none.
     outcome: OnceLock<Result<Data, String>>,
-    is_trained: AtomicBool,
+    /// When this machine learnt that every chapter is done.
+    trained_at: Mutex<Option<Instant>>,
 }
 
 // A panic cannot make unverified bytes readable.
@@ -108,8 +107,9 @@ impl ArrivingContent for Content {
                 if let Some(part) = self.try_read(offset, len)? {
                     break part;
                 }
-                if self.is_trained.load(Relaxed)
-                    && began.elapsed() >= LATE_PATIENCE
+                // The wait during a cut does not count, because no holder could be reached then.
+                let late_since = self.trained_at.lock().map(|trained_at| trained_at.max(began));
+                if late_since.is_some_and(|since| since.elapsed() >= LATE_PATIENCE)
                     && self.schedule_is(|schedule| schedule.whole_holder().is_none())
                 {
                     return Err("the machines that have them have left".to_owned());
@@ -204,7 +204,8 @@ impl Arrival {
 
     /// Tells whether every chapter is done, so that only audits and scores still read photos.
     pub(crate) fn set_trained(&self, is_trained: bool) {
-        self.content.is_trained.store(is_trained, Relaxed);
+        let mut trained_at = self.content.trained_at.lock();
+        *trained_at = is_trained.then(|| trained_at.unwrap_or_else(Instant::now));
     }
 
     /// The download's notes since the last call. A running node shows its own progress instead of the download's.
