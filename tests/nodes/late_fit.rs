@@ -115,10 +115,13 @@ fn a_cut_while_the_helper_lacks_photos_and_the_quick_model_changes_nothing() {
     let mut owner = start(0, "owner", &flags());
     // On a slow processor, an earlier helper would get all photos during the features.
     owner.wait_across_stages(|event| event["event"] == "ready");
+    // On a fast one, the run would end before the helper has found it.
+    owner.signal("-USR1");
     let mut helper = start(1, "helper", "--json --wait --limit-mbit=2");
     helper.wait_for("an early start", says("the photos of each task come first"));
     helper.wait("peer");
     lan.cut(1);
+    owner.signal("-USR2");
     helper.wait_for("the cut", |event| event["state"] == "silent");
     assert_eq!(model_of(&mut owner), alone);
     lan.heal(1);
