@@ -158,13 +158,13 @@ async fn ask_for_code(
     }
 
     let _question = view::Question::begin();
+    keyboard::discard_typed();
     let terminal = Term::stderr();
     let say = |text: &str| drop(terminal.write_str(text));
     say(&format!(
         "{}.\nType the code that it shows, or that `ffp2p room` shows there.\nCode (Enter alone {otherwise}): ",
         capitalised(&other_room(at))
     ));
-    keyboard::discard_typed();
 
     for attempt in 1..=MAX_TYPED {
         let typed = tokio::select! {
