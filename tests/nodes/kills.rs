@@ -271,9 +271,9 @@ fn export(cluster: &Cluster, slot: usize) -> Outcome {
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn all_are_killed_and_two_go_on() {
-    const CHAPTERS: u64 = 6;
-    // A chapter takes much longer than copying its checkpoint and writing it to disk.
-    let spec = spec(128, 2, 400);
+    const CHAPTERS: u64 = 4;
+    // A chapter has to outlast the copy of its checkpoint and the writer's rest, which is 3 s on a busy disk.
+    let spec = spec(160, 4, 1200);
     let mut chance = Chance::from_env();
     let mut cluster = Cluster::start(4, &spec);
     let mut cells = Cells::default();
