@@ -210,7 +210,8 @@ impl<'a> Domain<'a> {
         }
 
         for (at, (column, value)) in self.columns.iter().zip(values).enumerate() {
-            let name = Column::source(column.inputs);
+            // Finding the name compares all of a column's inputs, and most cells need none.
+            let name = || Column::source(column.inputs);
             let Some(number) = value else {
                 if column.knows_blanks {
                     continue;
@@ -218,7 +219,7 @@ impl<'a> Domain<'a> {
                 note.mark_as_guess();
                 // A cell that cannot be read and an empty text get their notes elsewhere.
                 if cell(at).is_none() && !column.inputs[0].is_free_text() {
-                    reasons.push((name, format!("`{}` is missing", shown(name))));
+                    reasons.push((name(), format!("`{}` is missing", shown(name()))));
                 }
                 continue;
             };
@@ -229,7 +230,7 @@ impl<'a> Domain<'a> {
                 let input = shown(column.inputs[0].name.trim_end());
                 let range = range_in_words(column.inputs, range);
                 reasons.push((
-                    name,
+                    name(),
                     format!("`{cell}` in `{input}` is unlike the training rows ({range})"),
                 ));
             }

@@ -301,6 +301,24 @@ impl<'a> Encoder<'a> {
         }
     }
 
+    /// The [`Encoder::value`] at every place. The parts of a date follow each other, and share one reading.
+    pub(super) fn values(&self, row: usize) -> Vec<Option<f64>> {
+        let mut values = Vec::with_capacity(self.columns.len());
+        let mut moment = None;
+        for (at, encoded) in self.columns.iter().enumerate() {
+            let Kind::Date(part, moments) = &encoded.kind else {
+                moment = None;
+                values.push(self.value(row, at));
+                continue;
+            };
+            if moment.is_none() || self.position(at - 1) != encoded.column {
+                moment = moments.at(self.sheet, row);
+            }
+            values.push(moment.and_then(|moment| part.of(moment)));
+        }
+        values
+    }
+
     /// The moment of a row, if the inputs `at` a place are a part of a date.
     pub(super) fn moment(&self, row: usize, at: usize) -> Option<Moment> {
         let Kind::Date(_, moments) = &self.columns[at].kind else { return None };

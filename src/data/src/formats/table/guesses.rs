@@ -95,7 +95,7 @@ pub(super) fn record(
 
 /// Adds to the `note` of a row why its answer is a guess, if it is one.
 pub(super) fn judge(domain: &Domain<'_>, encoder: &Encoder<'_>, row: usize, note: &mut RowNote) {
-    let values = Vec::from_iter((0..domain.columns().len()).map(|at| encoder.value(row, at)));
+    let values = encoder.values(row);
     let is_outside_period = domain.is_outside_period(|at| encoder.moment(row, at));
     domain.judge(&values, is_outside_period, note, |at| {
         let cell = encoder.sheet().text(row, encoder.position(at));
