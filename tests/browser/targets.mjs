@@ -122,7 +122,7 @@ async function withoutHeader(page, folder) {
   await matches(page, 'ignored-words', /: 2$/, 'another column is left out');
   await page.reload();
   await matches(page, 'importance-words', /^Changed since training/, 'the importance outlasts that and a reload');
-  check(await page.locator('#importance-bars li').count() === 2, 'it has both columns');
+  await until(page, 'it has both columns', () => document.querySelectorAll('#importance-bars li').length === 2);
 }
 
 /** Makes one project, from the list of projects. */
