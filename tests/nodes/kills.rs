@@ -272,7 +272,7 @@ fn export(cluster: &Cluster, slot: usize) -> Outcome {
 #[ignore = "long: run by .ci/run"]
 fn all_are_killed_and_two_go_on() {
     const CHAPTERS: u64 = 4;
-    // A chapter has to outlast the copy of its checkpoint and the writer's rest, which is 3 s on a busy disk.
+    // A chapter must take longer than replicating and storing its checkpoint. The writer may pause for up to 3 s.
     let spec = spec(160, 4, 1200);
     let mut chance = Chance::from_env();
     let mut cluster = Cluster::start(4, &spec);

@@ -210,7 +210,7 @@ impl<'a> Domain<'a> {
         }
 
         for (at, (column, value)) in self.columns.iter().zip(values).enumerate() {
-            // Finding the name compares all of a column's inputs, and most cells need none.
+            // The name is looked up lazily, because that scans the column's inputs and only a guess needs it.
             let name = || Column::source(column.inputs);
             let Some(number) = value else {
                 if column.knows_blanks {

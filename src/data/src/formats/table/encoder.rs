@@ -230,8 +230,7 @@ impl<'a> Encoder<'a> {
     /// Appends the inputs of a row, a byte each.
     pub(super) fn encode(&self, row: usize, bytes: &mut Vec<u8>, mut report: impl FnMut(BadCell)) {
         let mut reported = None;
-        // The parts of a date follow each other, and share one reading.
-        let mut last_date = None;
+        let mut dates = DateCache::default();
         for &EncodedColumn { column, inputs, ref kind, fill } in &self.columns {
             let (is_read, flaw) = match kind {
                 Kind::Numbers(scale) => {
@@ -240,10 +239,7 @@ impl<'a> Encoder<'a> {
                     (number.is_some(), "is not a number")
                 }
                 Kind::Date(part, moments) => {
-                    if last_date.is_none_or(|(last, _)| last != column) {
-                        last_date = Some((column, moments.at(self.sheet, row)));
-                    }
-                    let moment = last_date.and_then(|(_, moment)| moment);
+                    let moment = dates.get_or_parse(column, || moments.at(self.sheet, row));
                     Column::push_number(
                         inputs,
                         moment.and_then(|moment| part.of(moment)).or(fill),
@@ -301,22 +297,14 @@ impl<'a> Encoder<'a> {
         }
     }
 
-    /// The [`Encoder::value`] at every place. The parts of a date follow each other, and share one reading.
+    /// The [`Encoder::value`] of each column in a row.
     pub(super) fn values(&self, row: usize) -> Vec<Option<f64>> {
-        let mut values = Vec::with_capacity(self.columns.len());
-        let mut moment = None;
-        for (at, encoded) in self.columns.iter().enumerate() {
-            let Kind::Date(part, moments) = &encoded.kind else {
-                moment = None;
-                values.push(self.value(row, at));
-                continue;
-            };
-            if moment.is_none() || self.position(at - 1) != encoded.column {
-                moment = moments.at(self.sheet, row);
-            }
-            values.push(moment.and_then(|moment| part.of(moment)));
-        }
-        values
+        let mut dates = DateCache::default();
+        let values = self.columns.iter().enumerate().map(|(at, encoded)| {
+            let Kind::Date(part, moments) = &encoded.kind else { return self.value(row, at) };
+            part.of(dates.get_or_parse(encoded.column, || moments.at(self.sheet, row))?)
+        });
+        values.collect()
     }
 
     /// The moment of a row, if the inputs `at` a place are a part of a date.
@@ -351,6 +339,23 @@ impl<'a> Encoder<'a> {
         lost.sort_by_key(|values| Reverse(values.rows));
         lost.into_iter()
             .map(|LostValues { rows, text }| format!("{text} in {}", counted(rows, "row")))
+    }
+}
+
+/// The date that was last parsed in a row, with its column. The parts of a date are adjacent, so one entry is enough.
+#[derive(Default)]
+struct DateCache(Option<(usize, Option<Moment>)>);
+
+impl DateCache {
+    fn get_or_parse(
+        &mut self,
+        column: usize,
+        parse: impl FnOnce() -> Option<Moment>,
+    ) -> Option<Moment> {
+        if self.0.is_none_or(|(cached, _)| cached != column) {
+            self.0 = Some((column, parse()));
+        }
+        self.0.and_then(|(_, moment)| moment)
     }
 }
 
