@@ -78,6 +78,7 @@ mod nodes {
     mod pausing;
     mod peers;
     mod same_bytes;
+    mod seals;
     mod shared_features;
     mod shared_predict;
     mod strangers;

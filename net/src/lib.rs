@@ -34,7 +34,7 @@ mod room;
 mod survey;
 mod wire;
 
-pub use access::machine::{Machine, MachineId, MachineIdError};
+pub use access::machine::{Machine, MachineId, MachineIdError, ReceiptKey};
 pub use access::refusal::{Refusal, Rejection};
 pub use address::parse_listen;
 pub use config::{Config, Listen, RunInfo};

@@ -168,7 +168,8 @@ pub(crate) fn store(name: &str, _: &Path) -> Option<Kind> {
 pub(crate) fn run_in_store(name: &str, _: &Path) -> Option<Kind> {
     match name {
         "spec.json" | "version" | "flags.json" | "room" | "needs-secret" | "needs-allow-list"
-        | "requests" | "quick.safetensors" | "facts.redb" | "facts.damaged" => Some(Kind::File),
+        | "requests" | "quick.safetensors" | "ledger.json" | "seal.json" | "ledger.damaged"
+        | "seal.damaged" | "facts.redb" | "facts.damaged" => Some(Kind::File),
         "blobs" => Some(Kind::Folder(|name, _| {
             is_hex(name.trim_suffix(".damaged"), HASH).then_some(Kind::File)
         })),

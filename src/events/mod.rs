@@ -2,6 +2,7 @@
 //!
 //! Rule: scripts rely on these names and meanings. Events and fields may be added, but none may change.
 
+pub(crate) mod checks;
 mod comparison;
 pub(crate) mod log_file;
 mod note;
@@ -269,15 +270,15 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         links: Vec<LinkTraffic>,
     },
-    /// A node's audit counts; sent when they change, and at the end if all are zero.
+    /// A node's counts of checks; sent when they change, and at the end if all are zero.
     Audits {
         /// First digits of the node's key.
         peer: String,
-        /// Chapters trained again in full.
+        /// Checks of all layers.
         checked: u64,
-        /// Chapters that were due for a check and did not get one.
+        /// Checks that failed, and had to be done again.
         unchecked: u64,
-        /// Parts of chapters that were trained again to verify a new peer.
+        /// Checks of the first layer.
         probed: u64,
     },
     /// The confusion matrix of an epoch, with up to 256 classes. The scoring node reports it before its `eval`. If nodes shared

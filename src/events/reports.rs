@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ffp2p_proto::Audits;
 use serde::Serialize;
 
+use super::checks::Checks;
 use super::{
     parts::{ConfusedPair, JobState},
     report_parts::{
@@ -239,7 +240,7 @@ pub(crate) enum Report {
         flags: BTreeMap<String, String>,
         /// Age of the oldest worker, or null.
         age_seconds: Option<u64>,
-        /// The sums of the peers' counts, as in the event `audits`, and whether the `last` chapter was checked.
+        /// The sums of the peers' counts, as in the event `audits`.
         audits: Audits,
         /// The other members.
         peers: Vec<PeerStatus>,
@@ -371,6 +372,9 @@ pub(crate) enum Report {
         /// Only for drawings: `light on dark` or `dark on light`.
         #[serde(skip_serializing_if = "Option::is_none")]
         drawn: Option<&'static str>,
+        /// What its seal says, if a store of this machine has one.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        seal: Option<Checks>,
         /// Only with `--trained-by`: a list for each layer.
         #[serde(skip_serializing_if = "Option::is_none")]
         trained_by: Option<Vec<Vec<Trainer>>>,

@@ -195,7 +195,7 @@ fn scored(env: &Env, run: &KeptRun) -> Result<Row, JoinError> {
         )));
     }
 
-    let model = assemble(env, &run.spec, &run.stores, false, Which::Best)?;
+    let (model, _) = assemble(env, &run.spec, &run.stores, false, Which::Best)?;
     let findings = Findings::of(env, &model, &data, set.parts(), &env.pool());
     let findings = findings.map_err(|error| JoinError::Input(format!("run {id}: {error}")))?;
     row.state = RowState::Ended(Outcome::done(&model, findings));

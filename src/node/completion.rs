@@ -1,4 +1,4 @@
-//! Background tasks that score epochs, audit chapters and assemble the model.
+//! Background tasks that score epochs, do checks and assemble the model.
 //!
 //! Results and panics return to the node's loop. Only one assembly runs at a time.
 
@@ -13,11 +13,10 @@ use std::{
 
 use bytes::Bytes;
 use ffp2p_net::{Activity, BlobSource};
-use ffp2p_proto::{Checkpoint, Hash, Score, ShardId, Span};
+use ffp2p_proto::{Checkpoint, Hash, Recomputed, Scope, Score, Seal, ShardId, Span};
 use tokio::task::{JoinError, JoinSet};
 
 use super::{
-    audit::{ChapterInputs, Outcome, Scope, recompute},
     blobs::BlobStore,
     trainer::{CLOSE_TIMEOUT, ComputeGate},
     types::Inputs,
@@ -26,9 +25,14 @@ use crate::{
     data::{Data, PRIVATE},
     env::Env,
     events::Event,
+    ff::Workers as _,
     model::{Comparison, Model, ModelError, Stored, Which, score},
-    store::{Durability, outputs::write_model},
-    train::{random_starts::RandomStarts, sequential::made},
+    store::{Durability, ledger::SealedModel, outputs::write_model, run_folder},
+    train::{
+        random_starts::RandomStarts,
+        recompute::{Bench, recompute},
+        schedule::Schedule,
+    },
 };
 
 #[derive(Debug)]
@@ -39,8 +43,8 @@ pub(super) enum TaskResult {
     Confusion(Vec<Event>),
     /// A stored blob has become unreadable.
     Lost(Hash),
-    /// A recomputed chapter; `None` if that failed.
-    Audited(u64, Option<Outcome>),
+    /// The check with this number is done; `None` if it failed.
+    Checked(u64, Option<Recomputed>),
     /// The shard's checkpoint at this step does not belong to this run.
     Unusable(ShardId, u64),
     /// How a tuning has done against its quick model.
@@ -55,6 +59,14 @@ pub(super) struct Assembled {
     pub(super) saved: Result<(), ModelError>,
     /// The fallback file in the current folder, if the model could be stored nowhere else.
     pub(super) rescued: Option<PathBuf>,
+}
+
+/// What a model is assembled from.
+#[derive(Clone, Debug)]
+pub(super) struct Final {
+    pub(super) checkpoints: Vec<Checkpoint>,
+    pub(super) provenance: Vec<Span>,
+    pub(super) seal: Seal,
 }
 
 /// What the node's background tasks need.
@@ -76,6 +88,8 @@ pub(super) struct Completion {
     durability: Durability,
     tasks: JoinSet<Vec<TaskResult>>,
     cancelled: Arc<AtomicBool>,
+    /// Stops the latest check.
+    check_stopped: Arc<AtomicBool>,
     assembling: bool,
     /// Whether the confusion matrix of the last epoch is wanted and still missing.
     lacks_confusion: bool,
@@ -85,8 +99,9 @@ pub(super) struct Completion {
     outdated: bool,
     /// The run's final checkpoints.
     ends: Vec<Checkpoint>,
-    /// Checkpoints and provenance to assemble next, if the running assembly fails or is outdated.
-    pending: Option<(Vec<Checkpoint>, Vec<Span>)>,
+    seal: Option<Seal>,
+    /// What to assemble next, if the running assembly fails or is outdated.
+    pending: Option<Final>,
     model: Option<Hash>,
     /// The error from writing the output file.
     unsaved: Option<ModelError>,
@@ -107,11 +122,13 @@ impl Completion {
             durability,
             tasks: JoinSet::new(),
             cancelled: Arc::default(),
+            check_stopped: Arc::default(),
             assembling: false,
             lacks_confusion: false,
             ends_by_itself,
             outdated: false,
             ends: Vec::new(),
+            seal: None,
             pending: None,
             model: None,
             unsaved: None,
@@ -189,45 +206,38 @@ impl Completion {
         })
     }
 
-    /// Recomputes a chapter from these checkpoints. It may use the changes of this node's `own` branches.
-    pub(super) fn audit(
-        &mut self,
-        chapter: u64,
-        starts: Vec<Hash>,
-        scope: Scope,
-        own: Vec<(u16, Vec<Hash>)>,
-    ) {
-        let Some(run) = self.context.inputs.run().cloned() else {
-            self.tasks.spawn(async move { vec![TaskResult::Audited(chapter, None)] });
-            return;
-        };
-
+    /// Recomputes `scope` from these checkpoints.
+    pub(super) fn check(&mut self, number: u64, scope: Scope, starts: Vec<Checkpoint>) {
+        self.check_stopped = Arc::default();
+        let stopped = Arc::clone(&self.check_stopped);
         let context = Arc::clone(&self.context);
         let random_starts = self.random_starts.clone();
-        let shards = starts.len();
-        let cancelled = Arc::clone(&self.cancelled);
-        let step = run.spec.run_plan().chapter_start(chapter);
-        let mut get = self.reader(starts);
         self.tasks.spawn_blocking(move || {
-            let TaskContext { env, store, gate, .. } = &*context;
-            let shards = (0..shards).map(|shard| ShardId(shard as u16));
-            let starts: Option<Vec<_>> =
-                shards.map(|shard| Some(made(shard, step, get(shard)?))).collect();
-            let mut known = Vec::new();
-            for (branch, changes) in own {
-                if let Some(changes) = changes.iter().map(|hash| store.get(hash)).collect() {
-                    known.push((branch, changes));
-                }
-            }
-
+            let TaskContext { env, inputs, store, gate, .. } = &*context;
             let scorer = gate.scorer(Activity::Checking);
-            let proceed = || !cancelled.load(Ordering::Relaxed);
-            let outcome = starts.and_then(|starts| {
-                let inputs = ChapterInputs { starts: &starts, random_starts, known: &known };
-                gate.pool().aside(|| recompute(env, &run, chapter, scope, inputs, &scorer, proceed))
+            // Yields to training between steps.
+            let proceed = || {
+                scorer.turn();
+                !stopped.load(Ordering::Relaxed)
+            };
+            let made = gate.pool().aside(|| {
+                let run = inputs.run()?;
+                let starts =
+                    starts.into_iter().map(|start| Some((start, store.get(&start.blob.hash)?)));
+                let starts = starts.collect::<Option<_>>()?;
+                let schedule =
+                    Schedule::new_in(env, run, 1).ok()?.with_random_starts(random_starts);
+                let bench =
+                    Bench { workers: &scorer, buffers: &|| scorer.buffers(), proceed: &proceed };
+                let results = recompute(&run.spec, schedule, scope, starts, bench)?;
+                Some(Recomputed { results, knows_answer: run.spec.gets_known_answer() })
             });
-            vec![TaskResult::Audited(chapter, outcome)]
+            vec![TaskResult::Checked(number, made)]
         });
+    }
+
+    pub(super) fn stop_check(&self) {
+        self.check_stopped.store(true, Ordering::Relaxed);
     }
 
     /// Invalidates the model, including any that is being assembled.
@@ -242,23 +252,24 @@ impl Completion {
         self.context.gate.set_urgent(Activity::Scoring, true);
     }
 
-    /// Called whenever all final checkpoints are available. Returns whether the model is already assembled.
-    pub(super) fn complete(&mut self, checkpoints: Vec<Checkpoint>, provenance: Vec<Span>) -> bool {
-        if hashes(&checkpoints) != hashes(&self.ends) {
-            self.ends.clone_from(&checkpoints);
+    /// Called whenever all final checkpoints are here and sealed. Returns whether the model is already assembled.
+    pub(super) fn complete(&mut self, ends: Final) -> bool {
+        self.seal = Some(ends.seal.clone());
+        if hashes(&ends.checkpoints) != hashes(&self.ends) {
+            self.ends.clone_from(&ends.checkpoints);
             // The two sides of a partition finished differently, and this result has won.
             self.retract();
         }
         if self.assembling {
-            self.pending = Some((checkpoints, provenance));
+            self.pending = Some(ends);
         } else if self.model.is_none() {
-            self.assemble(checkpoints, provenance);
+            self.assemble(ends);
         }
         self.model.is_some()
     }
 
     /// Assembles the model, and writes the output file if one was requested.
-    fn assemble(&mut self, checkpoints: Vec<Checkpoint>, provenance: Vec<Span>) {
+    fn assemble(&mut self, Final { checkpoints, provenance, seal }: Final) {
         self.assembling = true;
         // Training is over, and whatever follows it needs the room.
         self.context.gate.free_buffers();
@@ -270,7 +281,7 @@ impl Completion {
         let confusion = if self.ends_by_itself { self.confusion() } else { None };
         let must_persist = out.is_some() || self.durability != Durability::None;
         self.tasks.spawn_blocking(move || {
-            let TaskContext { env, inputs, store, .. } = &*context;
+            let TaskContext { env, inputs, store, folder, .. } = &*context;
             let spec = inputs.spec();
             let steps = spec.network.steps;
             // A user who reads that the run is done may kill the node and export from its store.
@@ -279,18 +290,29 @@ impl Completion {
             let compared =
                 Stored::new(spec, &mut get).comparison(env, spec).map(TaskResult::Compared);
 
-            // Only a file, or the choice of a result, needs the whole model in memory.
-            let assembled = if out.is_none() && !needs_file && spec.baseline().is_none() {
-                let hash = Stored::new(spec, get).hash();
-                hash.map(|model| Assembled { model, saved: Ok(()), rescued: None })
-            } else {
-                Model::assemble(env, spec, steps, provenance, Which::Best, get).map(|model| {
-                    let saved = out.map(|path| write_model(env, &model, &path));
-                    let is_lost = needs_file && !matches!(saved, Some(Ok(())));
-                    let rescued = if is_lost { model.rescue(env) } else { None };
-                    Assembled { model: model.hash(), saved: saved.unwrap_or(Ok(())), rescued }
-                })
+            let mut assemble = |needs_file: bool| {
+                // Only a file, or the choice of a result, needs the whole model in memory.
+                if out.is_none() && !needs_file && spec.baseline().is_none() {
+                    let model = Stored::new(spec, &mut get).hash()?;
+                    return Ok(Assembled { model, saved: Ok(()), rescued: None });
+                }
+                let model =
+                    Model::assemble(env, spec, steps, provenance.clone(), Which::Best, &mut get)?;
+                let saved = out.as_ref().map(|path| write_model(env, &model, path));
+                let is_lost = needs_file && !matches!(saved, Some(Ok(())));
+                let rescued = if is_lost { model.rescue(env) } else { None };
+                Ok(Assembled { model: model.hash(), saved: saved.unwrap_or(Ok(())), rescued })
             };
+            let mut assembled = assemble(needs_file);
+
+            if let (Ok(Assembled { model, .. }), Some(folder)) = (&assembled, folder)
+                && store.is_durable()
+                && let Err(error) = (SealedModel { model: *model, seal })
+                    .write(&run_folder(folder, &spec.run_id().to_string()))
+            {
+                tracing::warn!(%error, "the seal is not stored, so `export` needs a running node");
+                assembled = assemble(must_persist);
+            }
 
             let culprit =
                 assembled.as_ref().err().and_then(|error| culprit(error, &checkpoints, steps));
@@ -347,8 +369,8 @@ impl Completion {
     fn assemble_pending(&mut self) {
         self.assembling = false;
         self.outdated = false;
-        if let Some((checkpoints, provenance)) = self.pending.take() {
-            self.assemble(checkpoints, provenance);
+        if let Some(ends) = self.pending.take() {
+            self.assemble(ends);
         }
     }
 
@@ -384,6 +406,10 @@ impl Completion {
         self.ends.iter().map(|end| Some((*end, self.context.store.get(&end.blob.hash)?))).collect()
     }
 
+    pub(super) fn sealed_model(&self) -> Option<SealedModel> {
+        Some(SealedModel { model: self.model?, seal: self.seal.clone()? })
+    }
+
     pub(super) fn unsaved(&self) -> Option<&ModelError> {
         self.unsaved.as_ref()
     }
@@ -395,6 +421,7 @@ impl Completion {
     /// Makes the tasks stop at their next checkpoint read.
     pub(super) fn cancel(&self) {
         self.cancelled.store(true, Ordering::Relaxed);
+        self.stop_check();
     }
 
     /// Cancels and joins the tasks. One that only computes, and is in the middle of a layer, is left to end by itself.

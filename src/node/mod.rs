@@ -3,7 +3,6 @@
 //! A program begins with [`Lan`]. `driver` is the event loop, and `shell` routes between it and the components, which communicate
 //! through bounded queues. Only the state machine assigns work.
 
-mod audit;
 mod blobs;
 mod completion;
 pub(crate) mod description;
@@ -39,4 +38,4 @@ pub(crate) use reporting::{Names, time_shares};
 pub(crate) use sharing::Arrival;
 pub(crate) use shell::input_of;
 pub use types::{Control, Ending, Settings};
-pub(crate) use types::{Inputs, Launch};
+pub(crate) use types::{Fetched, Inputs, Launch};

@@ -16,9 +16,8 @@ use ffp2p_proto::{
 use tokio::task::JoinError;
 
 use super::{
-    audit::Scope,
     blobs::{BlobStore, StoreEvent},
-    completion::{Completion, TaskResult},
+    completion::{Completion, Final, TaskResult},
     error::NodeError,
     peers::{
         bundles::Bundles,
@@ -110,24 +109,25 @@ impl Shell {
                 self.persistence.record_saved(&checkpoint);
                 self.store.keep(checkpoint);
             }
+            Output::KeepLedger(page) => self.store.keep_ledger(*page),
             Output::Evaluate { epoch, checkpoints } => self.completion.score(epoch, checkpoints),
-            Output::Audit { chapter, starts } => {
-                let scope = Scope { has_all_layers: true, branch: state.audited_branch() };
-                self.completion.audit(chapter, starts, scope, state.own_branches());
-            }
-            Output::Probe { chapter, starts } => {
-                let scope = Scope { has_all_layers: false, branch: state.audited_branch() };
-                self.completion.audit(chapter, starts, scope, state.own_branches());
-            }
+            Output::Check { number, scope, starts } => self.completion.check(number, scope, starts),
+            Output::StopCheck => self.completion.stop_check(),
             Output::HurryScore => self.completion.hurry(),
             Output::Notify(Notice::Complete(checkpoints)) => {
+                // The seal is gone if the same input has retracted the model.
+                let Some(seal) = state.seal() else { return Ok(Vec::new()) };
                 // Its speed no longer matters, so it needs no benchmarks.
                 self.trainer.pause(true);
                 let snapshot = state.snapshot();
                 // Flush pending takeovers, which a very short run would never report.
                 self.reporter.takeovers(&snapshot);
-                self.reporter.final_check(&snapshot);
-                if self.completion.complete(checkpoints, snapshot.provenance) {
+                self.reporter.sealed(&snapshot, &seal);
+                if self.completion.complete(Final {
+                    checkpoints,
+                    provenance: snapshot.provenance,
+                    seal,
+                }) {
                     return Ok(vec![Input::Assembled]);
                 }
             }
@@ -195,7 +195,7 @@ impl Shell {
     }
 
     fn notify(&mut self, notice: Notice) {
-        if let Notice::Corrected { .. } = notice {
+        if let Notice::Discarded { .. } = notice {
             self.completion.retract();
         } else if let Notice::PeerJoined { peer, role } = notice {
             self.bundles.enable(false);
@@ -338,14 +338,12 @@ impl Shell {
                 None
             }
             TaskResult::Lost(hash) => self.on_lost(hash),
-            TaskResult::Audited(chapter, made) => {
-                let made = made.map(|(made, bytes)| {
-                    for (blob, bytes) in made.ends.iter().zip(bytes) {
-                        self.store.insert(blob.hash, bytes);
-                    }
-                    made
-                });
-                Some(Input::Audited { chapter, made })
+            TaskResult::Checked(number, made) => {
+                // After the last step, only a check can notice that the data are gone.
+                if let Some(data) = self.completion.data().filter(|_| made.is_none()) {
+                    data.check()?;
+                }
+                Some(Input::Checked { number, made })
             }
             TaskResult::Unusable(shard, step) => Some(Input::Unusable { shard, step }),
             TaskResult::Compared(comparison) => {

@@ -3,7 +3,7 @@
 use std::{path::PathBuf, sync::Weak};
 
 use bytes::Bytes;
-use ffp2p_proto::{Checkpoint, Hash};
+use ffp2p_proto::{Checkpoint, Hash, Page};
 
 use super::sharing::Arrival;
 use crate::{
@@ -101,13 +101,20 @@ impl From<Run> for Inputs {
     }
 }
 
+/// Work that a node is given at its start.
+#[derive(Debug, Default)]
+pub(crate) struct Fetched {
+    pub(crate) checkpoints: Vec<(Checkpoint, Bytes)>,
+    /// The ledger that covers them, if they have one.
+    pub(crate) ledger: Option<Page>,
+}
+
 /// What a node starts with.
 #[derive(Debug)]
 pub(crate) struct Launch {
     pub(crate) inputs: Inputs,
     pub(crate) is_demonstration: bool,
-    /// Checkpoints that were fetched from an archive.
-    pub(crate) fetched: Vec<(Checkpoint, Bytes)>,
+    pub(crate) fetched: Fetched,
     /// The download of the run's photos, if that may still be going on.
     pub(crate) arrival: Weak<Arrival>,
 }
@@ -117,7 +124,7 @@ impl From<Run> for Launch {
         Self {
             inputs: run.into(),
             is_demonstration: false,
-            fetched: Vec::new(),
+            fetched: Fetched::default(),
             arrival: Weak::new(),
         }
     }

@@ -56,6 +56,11 @@ pub enum StoreError {
         /// The database's error.
         reason: String,
     },
+    /// Nodes have trained in the store, and have not finished their checks.
+    #[error(
+        "{0} has work of nodes that is not all checked; finish it with `ffp2p join`, which also works alone, or choose another --store"
+    )]
+    Unsealed(PathBuf),
     /// A thread panicked.
     #[error("the {0} failed, which is a bug in ffp2p; some checkpoints may not be on disk")]
     Panicked(&'static str),

@@ -13,6 +13,7 @@ mod error;
 mod files;
 #[cfg(feature = "net")]
 pub(crate) mod kept;
+pub(crate) mod ledger;
 mod origin;
 pub(crate) mod outputs;
 pub(crate) mod quick_model;

@@ -116,7 +116,7 @@ fn is_kept(env: &Env, run: Hash, model: Hash) -> bool {
     let Some(kept) = StateDir::of(env).ok().and_then(|state| state.run(run)) else { return false };
     [Which::Best, Which::Tuned].into_iter().any(|which| {
         // Only this way of reading works while a node has the store open.
-        let found = assemble(env, &kept.spec, &kept.stores, true, which);
+        let found = assemble(env, &kept.spec, &kept.stores, true, which).map(|(model, _)| model);
         found.is_ok_and(|found| found.step >= kept.spec.network.steps && found.hash() == model)
     })
 }

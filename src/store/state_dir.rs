@@ -373,8 +373,7 @@ fn size(folder: &Path) -> (u64, SystemTime) {
 /// The run's folder in this store, and then in its other stores: those of a state directory, or with `siblings` all adjacent ones.
 #[cfg(feature = "net")]
 pub(super) fn run_folders(disk: &Disk, siblings: bool) -> Vec<PathBuf> {
-    let mut own = disk.blobs().to_owned();
-    own.pop();
+    let own = disk.run().to_owned();
     let id = own.file_name().and_then(|id| id.to_str()).unwrap_or_default().to_owned();
 
     let mut folders = vec![own];

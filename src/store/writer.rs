@@ -12,7 +12,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use ffp2p_proto::{Checkpoint, Hash, ShardId};
+use ffp2p_proto::{Checkpoint, Hash, Page, ShardId};
 use parking_lot::{Condvar, Mutex};
 
 use super::{disk::Disk, error::StoreError};
@@ -24,6 +24,9 @@ const MAX_REST: Duration = Duration::from_secs(3);
 enum Task {
     Keep(Checkpoint, Bytes),
     Forget(Hash),
+    /// Only the ledger has changed.
+    #[cfg_attr(not(feature = "net"), expect(dead_code, reason = "only nodes have a ledger"))]
+    Ledger,
 }
 
 impl Task {
@@ -39,6 +42,8 @@ impl Task {
 #[derive(Default)]
 struct Backlog {
     tasks: VecDeque<Task>,
+    /// The ledger's changes since it was last written. They go before any task.
+    ledger: Option<Page>,
     /// The blobs on disk once the queue has drained.
     kept: BTreeSet<Hash>,
     /// Whether a task is running.
@@ -103,8 +108,8 @@ impl Queue {
         backlog.tasks.len()
     }
 
-    /// The next task; `None` when the queue is closed and empty.
-    fn next(&self) -> Option<Task> {
+    /// The next task, with the ledger's changes; `None` when the queue is closed and empty.
+    fn next(&self) -> Option<(Task, Option<Page>)> {
         let mut backlog = self.backlog.lock();
         backlog.busy = false;
         if backlog.tasks.is_empty() {
@@ -113,7 +118,7 @@ impl Queue {
         self.wakeup.wait_while(&mut backlog, |backlog| backlog.tasks.is_empty() && !backlog.closed);
         let task = backlog.tasks.pop_front();
         backlog.busy = task.is_some();
-        task
+        Some((task?, backlog.ledger.take()))
     }
 }
 
@@ -178,6 +183,20 @@ impl Writer {
         }
     }
 
+    /// Queues a page of the ledger, which adds to those before it.
+    #[cfg(feature = "net")]
+    pub(crate) fn keep_ledger(&self, page: Page) {
+        let mut backlog = self.queue.backlog.lock();
+        if backlog.closed {
+            return;
+        }
+        backlog.ledger.get_or_insert_default().append(page);
+        if !backlog.tasks.iter().any(|task| matches!(task, Task::Ledger)) {
+            backlog.tasks.push_back(Task::Ledger);
+            self.queue.wakeup.notify_one();
+        }
+    }
+
     /// Queues a delete.
     pub(crate) fn forget(&self, hash: Hash) {
         let mut backlog = self.queue.backlog.lock();
@@ -228,11 +247,17 @@ impl Drop for Writer {
 fn write(disk: &Disk, queue: &Queue) -> Result<(), StoreError> {
     let mut burst = 0_usize;
     let mut worked = Duration::ZERO;
-    while let Some(task) = queue.next() {
+    let mut ledger = Page::default();
+    while let Some((task, page)) = queue.next() {
         let began = Instant::now();
+        if let Some(page) = page {
+            ledger.append(page);
+            disk.keep_ledger(&ledger)?;
+        }
         match task {
             Task::Keep(checkpoint, bytes) => disk.keep(&checkpoint, &bytes)?,
             Task::Forget(hash) => disk.forget(hash)?,
+            Task::Ledger => {}
         }
         worked += began.elapsed();
         burst = burst.saturating_sub(1);

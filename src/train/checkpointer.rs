@@ -11,6 +11,7 @@ use std::{
 use bytes::Bytes;
 use ffp2p_proto::{Checkpoint, Hash};
 
+use crate::store::ledger::lacks_seal;
 use crate::store::{Disk, StoreError, Writer};
 
 #[derive(Debug)]
@@ -28,6 +29,9 @@ impl Checkpointer {
     /// Starts the writer, and also returns the stored checkpoints.
     pub(crate) fn open(disk: Disk) -> Result<(Self, Vec<(Checkpoint, Bytes)>), StoreError> {
         let stored = disk.checkpoints()?;
+        if lacks_seal(disk.run(), stored.iter().map(|(checkpoint, _)| checkpoint)) {
+            return Err(StoreError::Unsealed(disk.store().to_owned()));
+        }
         let kept: BTreeSet<Hash> =
             stored.iter().map(|(checkpoint, _)| checkpoint.blob.hash).collect();
         let folder = disk.store().display().to_string();

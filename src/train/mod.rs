@@ -13,6 +13,8 @@ pub(crate) mod memory;
 #[cfg(feature = "net")]
 pub(crate) mod prepare;
 pub(crate) mod random_starts;
+#[cfg(feature = "net")]
+pub(crate) mod recompute;
 pub mod schedule;
 pub mod sequential;
 pub mod sim;

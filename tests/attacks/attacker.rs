@@ -14,10 +14,10 @@ use ffp2p::{
         checkpoint::{encode, encode_change},
     },
 };
-use ffp2p_net::{BlobSource, Config, Event, Handle, RunInfo, spawn};
+use ffp2p_net::{BlobSource, Config, Event, Handle, Machine, ReceiptKey, RunInfo, spawn};
 use ffp2p_proto::{
-    BlobRef, Change, Checkpoint, Hash, Heartbeat, Lease, Message, NodeId, RunPlan, ShardId, Task,
-    Term,
+    BlobRef, Change, Checkpoint, Claim, Comparison, Depth, Hash, Heartbeat, Lease, Message, NodeId,
+    Outcome, OwnWork, Receipt, RunPlan, Scope, ShardId, Signer, Task, Term,
 };
 use tokio::sync::mpsc::Receiver;
 
@@ -30,14 +30,10 @@ pub(crate) type Attack = fn(&mut Attacker, &Message);
 /// The speed that attackers claim. They ignore peers that claim it, or they would answer each other for ever.
 const SPEED: u64 = 100_000;
 
-/// Marks the shard of a heartbeat's change that is an attestation.
-const ATTESTATION_BIT: u16 = 1 << 14;
-
 /// The furthest chapter that a message shows in training.
 pub(crate) fn chapter_in(heard: &Message) -> Option<u64> {
     if let Message::Heartbeat(beat) = heard {
-        let held = beat.changes.iter().filter(|change| change.shard.0 < ATTESTATION_BIT);
-        return held.map(|change| change.chapter).max();
+        return beat.changes.iter().map(|change| change.chapter).max();
     }
     let Message::Merged { mean, .. } = heard else { return None };
     (mean.shard == ShardId(0)).then_some(mean.chapter)
@@ -63,10 +59,10 @@ pub(crate) struct Attacker {
     beats: u64,
     /// Its leases.
     leases: HashMap<Task, Lease>,
-    /// The peers whose first result it calls right.
-    attested: BTreeSet<NodeId>,
-    /// The other attackers that it has heard.
-    accomplices: BTreeSet<NodeId>,
+    /// Its receipts so far.
+    receipts: u32,
+    /// The basis in the last heartbeat that it heard.
+    basis: u64,
 }
 
 impl Attacker {
@@ -81,9 +77,7 @@ impl Attacker {
         let plan = spec.run_plan();
         let events = Some(events);
         let leases = HashMap::new();
-        let attested = BTreeSet::new();
-        let accomplices = BTreeSet::new();
-        Self { plan, spec, net, events, blobs, beats: 0, leases, attested, accomplices }
+        Self { plan, spec, net, events, blobs, beats: 0, leases, receipts: 0, basis: 0 }
     }
 
     /// Attacks until it is aborted.
@@ -92,7 +86,10 @@ impl Attacker {
         let mut honest = BTreeSet::new();
         while let Some(event) = events.recv().await {
             let Event::Received { from, message } = event else { continue };
-            if matches!(&message, Message::Heartbeat(beat) if beat.speed != SPEED) {
+            if let Message::Heartbeat(beat) = &message
+                && beat.speed != SPEED
+            {
+                self.basis = beat.basis;
                 honest.insert(from);
                 let beat = Message::Heartbeat(self.beat());
                 self.net.send(from, beat.clone());
@@ -100,8 +97,6 @@ impl Attacker {
             }
             if honest.contains(&from) {
                 attack(&mut self, &message);
-            } else if matches!(message, Message::Heartbeat(_)) {
-                self.accomplices.insert(from);
             }
         }
     }
@@ -118,16 +113,40 @@ impl Attacker {
     pub(crate) fn beat(&mut self) -> Heartbeat {
         self.beats += 1;
         let leases = self.leases.values().copied().take(100).collect();
-        // The run's very first result would clear any later one.
-        let blob = BlobRef { hash: Hash([0; 32]), size: 0 };
-        let first = self.change(ShardId(ATTESTATION_BIT), 0, Some(0), blob);
-        let changes = self.attested.iter().map(|peer| Change { by: *peer, ..first }).collect();
-        Heartbeat { seq: self.beats, speed: SPEED, leases, changes, ..Heartbeat::default() }
+        Heartbeat {
+            seq: self.beats,
+            speed: SPEED,
+            leases,
+            basis: self.basis,
+            ..Heartbeat::default()
+        }
     }
 
-    /// From now on, its heartbeats say that it has recomputed the first results of all other attackers.
-    pub(crate) fn attest_accomplices(&mut self) {
-        self.attested.clone_from(&self.accomplices);
+    /// Signs that it has recomputed this checkpoint from the same start, and got other bytes.
+    pub(crate) fn dispute(&mut self, end: &Checkpoint) {
+        let Checkpoint { shard, by, from, basis, blob, .. } = *end;
+        let chapter = self.plan.chapter_ending(end.step);
+        let claim = Claim { shard, branch: None, by, from, hash: blob.hash };
+        let key = ReceiptKey(Some(Machine::new()));
+        let mut receipt = Receipt {
+            checker: self.id(),
+            machine: key.machine().unwrap(),
+            number: self.receipts,
+            scope: Scope { chapter, since: chapter, depth: Depth::AllLayers, branch: None },
+            basis,
+            outcome: Outcome::Different,
+            comparison: Some(Comparison {
+                claim,
+                found: Hash([7; 32]),
+                starts: 0,
+                is_direct: true,
+            }),
+            own_work: OwnWork::Absent,
+            signature: Vec::new(),
+        };
+        receipt.signature = key.sign(receipt.statement(self.plan.run));
+        self.receipts += 1;
+        self.say(Message::Receipt(Box::new(receipt)));
     }
 
     /// Takes over the leases in a message; returns the last steps of their chapters.
@@ -171,7 +190,16 @@ impl Attacker {
     }
 
     fn change(&self, shard: ShardId, chapter: u64, branch: Option<u16>, blob: BlobRef) -> Change {
-        Change { shard, chapter, branch, blob, by: self.id(), loss_micro: 100, basis: 0, from: 0 }
+        Change {
+            shard,
+            chapter,
+            branch,
+            blob,
+            by: self.id(),
+            loss_micro: 100,
+            basis: self.basis,
+            from: 0,
+        }
     }
 
     /// Announces well-formed branches of a chapter that change nothing.
@@ -211,7 +239,7 @@ impl Attacker {
     }
 
     fn checkpoint(&self, shard: ShardId, step: u64, blob: BlobRef) -> Checkpoint {
-        Checkpoint { shard, step, blob, by: self.id(), loss_micro: 100, basis: 0, from: 0 }
+        Checkpoint { shard, step, blob, by: self.id(), loss_micro: 100, basis: self.basis, from: 0 }
     }
 
     /// Well-formed checkpoints of all shards after `step` steps, of weights that were never trained.

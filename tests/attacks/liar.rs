@@ -86,7 +86,7 @@ fn a_forged_branch_of_a_tuning_is_found_out() {
             let training = train_with_a_liar(honest.clone(), other.data.clone());
             let bounded = async { tokio::time::timeout(super::BOUND, training).await };
             let failed = runtime.block_on(bounded).expect("the nodes do not end");
-            // The model was right, so without a failed audit no forged branch was used.
+            // The model was right, so without a verdict no forged branch was used.
             if !failed.is_empty() {
                 assert!(failed.iter().any(|audit| audit.contains(LIAR)), "{failed:?}");
                 return;
@@ -96,7 +96,7 @@ fn a_forged_branch_of_a_tuning_is_found_out() {
     });
 }
 
-/// The liar says that it trains this run, and has other `data`. Returns the notes about failed audits.
+/// The liar says that it trains this run, and has other `data`. Returns the notes about faulty machines.
 async fn train_with_a_liar(honest: Run, data: Data) -> Vec<String> {
     let run = || honest.clone();
     let alone = train(&run(), TrainOptions::default(), &mut |_: &Event| ()).unwrap().hash();
@@ -117,7 +117,7 @@ async fn train_with_a_liar(honest: Run, data: Data) -> Vec<String> {
     // It may not have had its turn.
     let made = format!("{MADE}{}", notes[2].lock().unwrap()[0]);
     let failed: Vec<String> =
-        said.iter().filter(|note| note.contains("failed an audit")).cloned().collect();
+        said.iter().filter(|note| note.contains("computes wrongly")).cloned().collect();
     assert!(failed.iter().any(|audit| audit.contains(LIAR)) || !said.contains(&made), "{said:?}");
     for _ in 0..2 {
         let _ = stop.send(Control::Stop).await;
@@ -134,19 +134,14 @@ fn status_counts_the_chapters_that_were_checked() {
     let run = ["--no-mdns", &meet, "--data=digits:200+50", "--layers=784,16", "--epochs=3"];
     let mut first = crate::support::Node::join(&run);
     first.wait("done");
-    for (audit, says) in [("--audit=5", "was not checked"), ("--audit=all", "was checked")] {
+    for (audit, says) in
+        [("--audit=5", "2 of 3 chapters, 0 of"), ("--audit=all", "3 of 3 chapters, 3 of")]
+    {
         let mut late = crate::support::Node::join(&[&run[..], &[audit]].concat());
-        let mut checked = 0;
         late.wait_for(says, |event| {
-            checked = event["checked"].as_u64().unwrap_or(checked);
             event["message"].as_str().is_some_and(|message| message.contains(says))
         });
-        if audit == "--audit=all" {
-            let status = crate::support::run(&["status", "--no-mdns", &meet]).out;
-            assert!(
-                checked >= 2 && status.contains(&format!("{checked} checked, 0 due")),
-                "{status}"
-            );
-        }
+        let status = crate::support::run(&["status", "--no-mdns", &meet]).out;
+        assert!(status.contains(" of the first, 0 still due"), "{status}");
     }
 }

@@ -5,7 +5,7 @@ use ffp2p::{
     ff::Objective,
     spec::{Run, Spec},
 };
-use ffp2p_proto::{AUDIT_ALL, Correction, Heartbeat, Message, ShardId, Span};
+use ffp2p_proto::{AUDIT_ALL, Heartbeat, Message, ShardId, Span};
 
 use super::attacker::{Attacker, chapter_in};
 use super::{NODES, SOME, withstand_all};
@@ -50,23 +50,14 @@ fn undelivered(attacker: &mut Attacker, heard: &Message) {
         .for_each(|at| attacker.offer_branches(at, false));
 }
 
-/// Takes credit for the whole run, and repeats true chapters as corrections.
+/// Takes credit for the whole run, and disputes true chapters.
 fn false_history(attacker: &mut Attacker, heard: &Message) {
     let Message::Heartbeat(beat) = heard else { return };
     let span = Span { shard: ShardId(0), first: 0, last: u64::MAX, by: attacker.id() };
     attacker.say(Message::Provenance(vec![span]));
-    let Some(end) = beat.held.first() else { return };
-    let chapter = attacker.plan.chapter_ending(end.step).saturating_sub(1);
-    let at = |chapter| {
-        let held =
-            beat.held.iter().filter(|held| held.step == attacker.plan.chapter_start(chapter));
-        let mut held: Vec<_> = held.copied().collect();
-        held.sort_by_key(|held| held.shard);
-        held
-    };
-    let starts = at(chapter);
-    let ends = at(chapter + 1);
-    attacker.say(Message::Corrected(Correction { chapter, starts, ends, against: Some(end.by) }));
+    if let Some(end) = beat.held.first() {
+        attacker.dispute(end);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -103,9 +94,8 @@ async fn four_liars_among_four_honest_nodes() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long: run by .ci/run"]
-async fn liars_that_attest_each_other() {
+async fn three_liars_forge_the_same_chapters() {
     fn attack(attacker: &mut Attacker, heard: &Message) {
-        attacker.attest_accomplices();
         present_merge(attacker, heard);
         final_merge(attacker, heard);
     }

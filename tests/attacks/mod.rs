@@ -21,8 +21,8 @@ use ffp2p::{
     train::{TrainOptions, train},
 };
 use ffp2p_proto::{
-    AUDIT_ALL, Batch, BatchRun, BlobRef, Change, Checkpoint, Config, Correction, Hash, Heartbeat,
-    Lease, Message, NodeId, Score, ShardId, Span, Task, Term,
+    AUDIT_ALL, Batch, BatchRun, BlobRef, Change, Checkpoint, Config, FitFiles, Hash, Heartbeat,
+    Lease, Message, NodeId, Piece, Score, ShardId, SideWork, Span, Task, Term,
 };
 use tokio::sync::{Mutex, mpsc};
 
@@ -222,13 +222,12 @@ async fn the_largest_numbers() {
             held: vec![checkpoint],
             changes: changes.clone(),
             batches: vec![BatchRun { shard, from: 0, until: far }],
-            evaluating: far,
+            side_work: SideWork { piece: Some(Piece::Score(far)), is_long: true },
+            link: Some(far),
             ..attacker.beat()
         };
         let spans =
             vec![Span { shard, first: 0, last: far, by }, Span { shard, first: far, last: 0, by }];
-        let correction =
-            |ends| Correction { chapter: far, starts: Vec::new(), ends, against: None };
         let score = Score { epoch: far, samples: 1, softmax_correct: 1, other_correct: 1 };
         let reader = ShardId(1);
         for message in [
@@ -239,10 +238,9 @@ async fn the_largest_numbers() {
             Message::Merged { checkpoint, mean: change(far, None) },
             Message::Score(score),
             Message::Request { seq: far, reader, shards: vec![shard], from: 0, until: far },
-            Message::Announce(vec![Batch { shard, step: far, blob }]),
+            Message::Announce { basis: 0, batches: vec![Batch { shard, step: far, blob }] },
             Message::Provenance(spans),
-            Message::Corrected(correction(Vec::new())),
-            Message::Corrected(correction(vec![checkpoint])),
+            Message::LedgerWanted(vec![(by, u32::MAX)]),
         ] {
             attacker.say(message);
         }
@@ -256,17 +254,9 @@ async fn the_largest_numbers() {
 async fn side_work_that_never_ends() {
     withstand(SOME, |attacker, _| {
         let blob = BlobRef { hash: Hash([7; 32]), size: u64::MAX };
-        let file = |step| Checkpoint {
-            shard: ShardId(u16::MAX - 1),
-            step,
-            blob,
-            by: attacker.id(),
-            loss_micro: 0,
-            basis: 0,
-            from: 0,
-        };
-        let held = (0..4).map(file).collect();
-        let beat = Heartbeat { evaluating: u64::MAX - 1, held, ..attacker.beat() };
+        let fit = FitFiles { inputs: Some(blob), result: Some(blob), is_computed: true };
+        let side_work = SideWork { piece: Some(Piece::Fit), is_long: true };
+        let beat = Heartbeat { side_work, fit, is_checking: true, ..attacker.beat() };
         attacker.say(Message::Heartbeat(beat));
     })
     .await;
@@ -293,19 +283,7 @@ async fn a_false_whole_chapter() {
 async fn false_claims() {
     withstand(SOME, |attacker, heard| {
         let Message::Merged { checkpoint, .. } = heard else { return };
-        let chapter = attacker.plan.chapter_ending(checkpoint.step);
-        let ends = attacker.states(attacker.plan.chapter_start(chapter + 1), |_| ());
-        let starts = if chapter == 0 {
-            Vec::new()
-        } else {
-            attacker.states(attacker.plan.chapter_start(chapter), |_| ())
-        };
-        attacker.say(Message::Corrected(Correction {
-            chapter,
-            starts,
-            ends,
-            against: Some(checkpoint.by),
-        }));
+        attacker.dispute(checkpoint);
     })
     .await;
 }

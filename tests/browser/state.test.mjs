@@ -114,9 +114,9 @@ test('a machine that comes back is one machine, even before it was missed', () =
 });
 
 test('each node counts with its latest audits', () => {
-  const audits = (at, peer, checked) => ({ at, event: 'audits', peer, checked, unchecked: 1, probed: 0 });
+  const audits = (at, peer, checked) => ({ at, event: 'audits', peer, checked, unchecked: 0, probed: 1 });
   const { state } = after(audits(1, 'aa', 1), audits(2, 'bb', 4), audits(3, 'aa', 2));
-  assert.deepEqual([...state.audits.values()], [{ checked: 2, unchecked: 1 }, { checked: 4, unchecked: 1 }]);
+  assert.deepEqual([...state.audits.values()], [{ checked: 2, probed: 1 }, { checked: 4, probed: 1 }]);
 });
 
 test('the timeline shows layers side by side, a loss and its takeover', () => {

@@ -223,7 +223,7 @@ fn a_checkpoint_stays_while_it_is_exported_over_a_slow_link() {
 
 #[test]
 #[ignore = "long: run by .ci/run"]
-fn the_nodes_of_one_up_share_the_last_score_and_do_not_verify_each_other() {
+fn the_nodes_of_one_up_share_the_last_score_and_check_each_other() {
     let folder = tempfile::tempdir().unwrap();
     let spec = [
         "--json",
@@ -245,7 +245,7 @@ fn the_nodes_of_one_up_share_the_last_score_and_do_not_verify_each_other() {
         assert!(last(&alone).is_some() && last(&together) == last(&alone), "{name}: {said}");
     }
     assert!(
-        together.iter().all(|event| event["event"] != "audits" || event["probed"] == 0),
+        together.iter().any(|event| event["event"] == "audits" && event["probed"] != 0),
         "{said}"
     );
     let shares = together.iter().filter_map(|event| event["time"].as_object());

@@ -9,7 +9,7 @@ const DIGITS: &str = "--data digits:2000+200 --layers 784,64 --objective softmax
 const LOCAL: &str = "--no-mdns --listen 127.0.0.1:0";
 
 /// What depends on the machine's speed. The code is shown only until a member has connected.
-const VARYING: [(&str, &str); 7] = [
+const VARYING: [(&str, &str); 8] = [
     (r"(?m)^ +Room  .*\n", ""),
     (r"\d+ (s|min)\b( \d+ s\b)?", "[time]"),
     (r" {2,}(\[time\]|AGE)", "  $1"),
@@ -17,6 +17,7 @@ const VARYING: [(&str, &str); 7] = [
     (r"(?m)^(pc\d +\w+) .*", "$1  [speed, link, share]"),
     (r"GFLOP/S +LINK", "GFLOP/S  LINK"),
     (r"(?m)^ +Note  pc\d is idle.*\n?", ""),
+    (r"sealed: .*(\n {13}\S.*)*", "sealed: [checks]"),
 ];
 
 fn compare(name: &str, screen: &str) {

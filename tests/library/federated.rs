@@ -228,9 +228,14 @@ fn is_harmless(message: &Message) -> bool {
         | Message::Score(_)
         | Message::Provenance(_)
         | Message::Leases(_)
-        | Message::Corrected(_)
+        | Message::Receipt(_)
+        | Message::LedgerWanted(_)
+        | Message::Ledger { .. }
+        | Message::Alive
+        | Message::Call(_)
+        | Message::Posted
         | Message::Goodbye => true,
-        Message::Request { .. } | Message::Announce(_) => false,
+        Message::Request { .. } | Message::Announce { .. } => false,
     }
 }
 

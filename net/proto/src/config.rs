@@ -21,7 +21,7 @@ pub const MAX_MEMBERS: usize = 1024;
 /// Checkpoints remembered per shard.
 pub const MAX_CHECKPOINTS_PER_SHARD: usize = 8;
 
-/// The share of audits with which every peer computes every chapter.
+/// The share of audits with which another machine recomputes every result.
 pub const AUDIT_ALL: u64 = u64::MAX;
 
 /// Timers (milliseconds) and windows (steps) of one peer.
@@ -58,11 +58,10 @@ pub struct Config {
     pub settle_ms: u64,
     /// Stop by itself when the run is complete everywhere.
     pub exit_when_done: bool,
-    /// Work that this peer spends on computing others' chapters again, percent of its own; with
-    /// [`AUDIT_ALL`] it computes all of them. Above 0 it also verifies each peer's first result; with 0 it
-    /// believes every peer.
+    /// The percentage of chapters that are recomputed, besides each machine's first and last result. The highest
+    /// of all workers holds.
     pub audit_percent: u64,
-    /// The secret seed for drawing chapters to audit.
+    /// The secret seed for drawing side work to audit.
     pub audit_seed: u64,
 }
 

@@ -1,18 +1,22 @@
 //! The interface between the state machine and the shell that carries out its decisions.
 //!
 //! Rule: the shell decides nothing. It answers every [`Output::Load`], [`Output::Train`],
-//! [`Output::Refresh`], [`Output::Merge`], [`Output::Fetch`], [`Output::Evaluate`], [`Output::Audit`]
-//! and [`Output::Probe`] with exactly one [`Input`] that repeats its keys. The trainer accepts steps
+//! [`Output::Refresh`], [`Output::Merge`], [`Output::Fetch`], [`Output::Evaluate`] and [`Output::Check`]
+//! with exactly one [`Input`] that repeats its keys. The trainer accepts steps
 //! only in order ([`RunPlan::can_train`], [`RunPlan::can_refresh`]), so one refusal also fails the steps
 //! queued behind it. An unreadable blob is reported as [`Input::Lost`], and the job that needed it
 //! fails.
 
 #[cfg(doc)]
 use crate::RunPlan;
-use crate::{BlobRef, Checkpoint, Hash, Lease, Message, NodeId, Role, Score, ShardId};
+use crate::{BlobRef, Checkpoint, Hash, Lease, Message, NodeId, Page, Role, Scope, Score, ShardId};
 
 /// An event for the state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "an input is handled at once, and is mostly a heartbeat"
+)]
 pub enum Input {
     /// The moment named by `next_wakeup` has come (a spurious one is harmless).
     Wakeup,
@@ -103,11 +107,11 @@ pub enum Input {
     },
     /// Answer to [`Output::Evaluate`]; without samples when it could not be done.
     Evaluated(Score),
-    /// Answer to [`Output::Audit`] and [`Output::Probe`].
-    Audited {
-        /// The chapter.
-        chapter: u64,
-        /// The result; `None` if the audit could not be done.
+    /// Answer to [`Output::Check`].
+    Checked {
+        /// The check's number.
+        number: u64,
+        /// The result; `None` if the check could not be done.
         made: Option<Recomputed>,
     },
     /// A stored blob has become unreadable. Precedes the answer to the job that needed it.
@@ -126,6 +130,8 @@ pub enum Input {
     Assembled,
     /// The trainer's speed, in millions of multiply-accumulates a second.
     Speed(u64),
+    /// The ledger that was on disk when the node started. It comes before the checkpoints.
+    RestoredLedger(Box<Page>),
     /// A checkpoint that was on disk when the node started; it is in the store.
     Restored(Checkpoint),
     /// The user wants this node to leave: hand over, then finish.
@@ -136,13 +142,13 @@ pub enum Input {
     Resume,
 }
 
-/// A chapter that was trained again.
+/// What a check has computed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recomputed {
-    /// The checkpoints at its end, one per recomputed shard; they are in the store.
-    pub ends: Vec<BlobRef>,
-    /// The changes by branch, then by shard; empty if the run does not merge.
-    pub changes: Vec<Hash>,
+    /// The hash of each result of its last chapter, with its shard and branch. A checkpoint has no branch.
+    pub results: Vec<(ShardId, Option<u16>, Hash)>,
+    /// Whether a small fixed cell still gives the bytes that every machine knows.
+    pub knows_answer: bool,
 }
 
 /// Changes that lead from one checkpoint to a later one.
@@ -265,6 +271,8 @@ pub enum Output {
     Drop(Hash),
     /// Keep this checkpoint on disk until it is dropped.
     Keep(Checkpoint),
+    /// Keep the ledger on disk, before any later checkpoint. The page adds to the earlier ones ([`Page::append`]).
+    KeepLedger(Box<Page>),
     /// Score the network made of these checkpoints (one per shard of the model, in order) on the
     /// test set.
     Evaluate {
@@ -273,21 +281,17 @@ pub enum Output {
         /// One checkpoint per shard of the model; all are in the store.
         checkpoints: Vec<Hash>,
     },
-    /// Train a chapter again, all of its branches, when there is time for it.
-    Audit {
-        /// The chapter.
-        chapter: u64,
-        /// The checkpoints at its start, one per shard of the model; none for the first chapter. All are in
-        /// the store.
-        starts: Vec<Hash>,
+    /// Recompute some work, beside the training.
+    Check {
+        /// Names this check in its answer.
+        number: u64,
+        /// The work.
+        scope: Scope,
+        /// The checkpoints and tables that it begins with, in the store; none in the first chapter.
+        starts: Vec<Checkpoint>,
     },
-    /// Train the first layer of a chapter again, when there is time for it.
-    Probe {
-        /// The chapter.
-        chapter: u64,
-        /// The checkpoints of the first layer's shards at its start; none for the first chapter.
-        starts: Vec<Hash>,
-    },
+    /// The current check is of no use any more, and needs no answer.
+    StopCheck,
     /// The current score is long, and this peer cannot step aside for it: give it the same priority as training.
     HurryScore,
     /// Tell the user.
@@ -321,27 +325,19 @@ pub enum Notice {
     Chapter(Checkpoint),
     /// An epoch's accuracy is known.
     Score(Score),
-    /// A chapter was false. Later work is discarded, and the run continues from the true result.
-    Corrected {
-        /// The chapter, from 0.
-        chapter: u64,
-        /// The peer that made a false part of it, where that is known.
-        against: Option<NodeId>,
-    },
-    /// A chapter was false, and cannot be undone: there were too many, or its starts are gone.
-    Uncorrected {
+    /// A result was wrong. The run trains this chapter and all later ones again.
+    Discarded {
         /// The chapter, from 0.
         chapter: u64,
     },
-    /// Another peer says that this one made a false part of a chapter. Its memory or processor may be at
-    /// fault.
-    Accused {
-        /// The accuser.
-        by: NodeId,
+    /// A machine, perhaps this one, was proved to compute wrongly. It gets no more work.
+    Faulty(NodeId),
+    /// Two machines keep getting different results, and no third one is there to decide.
+    Undecided {
         /// The chapter, from 0.
         chapter: u64,
     },
-    /// This peer holds the whole trained model: one checkpoint per shard of it, in order.
+    /// This peer holds the whole trained model, and [its seal](crate::State::seal): one checkpoint per shard of it, in order.
     Complete(Vec<Checkpoint>),
     /// A peer said something that an honest one would not.
     Blame {

@@ -11,6 +11,9 @@ fn hex(bytes: &[u8; 32], digits: usize, f: &mut fmt::Formatter<'_>) -> fmt::Resu
     bytes.iter().take(digits.div_ceil(2)).try_for_each(|byte| write!(f, "{byte:02x}"))
 }
 
+/// The permanent public key of a machine.
+pub type MachineKey = [u8; 32];
+
 /// One process of one machine: its Ed25519 public key, fresh at every start.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct NodeId(pub [u8; 32]);

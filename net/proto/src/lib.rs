@@ -6,7 +6,6 @@
 //!
 //! The package has no sockets, clocks, threads, entropy, files or floats, and knows nothing of training.
 
-mod audit;
 mod config;
 mod event;
 #[cfg(any(test, fuzzing, feature = "sim"))]
@@ -22,11 +21,13 @@ mod placement;
 mod plan;
 mod recent;
 mod replication;
+mod seal;
 mod side_work;
 #[cfg(feature = "sim")]
 pub mod sim;
 mod snapshot;
 mod state;
+mod task;
 #[cfg(test)]
 mod testing;
 mod timers;
@@ -41,7 +42,7 @@ pub use config::{
 pub use event::{Input, Merge, Notice, Output, Parts, Recomputed};
 #[cfg(any(test, fuzzing))]
 pub use fake::fuzz;
-pub use id::{BlobRef, Hash, NodeId, ShardId, Term, Time};
+pub use id::{BlobRef, Hash, MachineKey, NodeId, ShardId, Term, Time};
 #[doc(hidden)]
 pub use jobs::whole_chapters::WholeChapter;
 #[doc(hidden)]
@@ -49,15 +50,22 @@ pub use known::checkpoints::fit_files::MAX_FIT_BYTES;
 #[doc(hidden)]
 pub use lifecycle::{delivery, phases, queue, requests, seats, selection, sweep};
 pub use message::{
-    Audits, Batch, BatchRun, Change, Checkpoint, Correction, Heartbeat, Kept, Lease, MAX_LIST,
-    Message, Role, Score, Span, Task,
+    Audits, Batch, BatchRun, Change, Checkpoint, FitFiles, Heartbeat, Kept, Lease, MAX_LIST,
+    Message, Piece, Role, Score, SideWork, Span,
 };
 pub use placement::pace::{Idle, Pace};
 #[doc(hidden)]
-pub use placement::pieces::{Claim, PieceChecks, PieceLeases};
+pub use placement::pieces::{Claim as PieceClaim, PieceChecks, PieceLeases};
 pub use plan::{LayerPlan, MAX_SHARDS, Placement, RunPlan, SCORE_PARTS};
 pub use replication::speed_tests::speed_test_len;
+pub use seal::Seal;
+pub use seal::ledger::Page;
+pub use seal::receipt::{
+    Claim, Comparison, Depth, Outcome, OwnWork, Receipt, Scope, Signer, Unkeyed,
+};
+pub use seal::tally::{Account, Cause, Discard, Tally};
 #[doc(hidden)]
 pub use side_work::quick_fit::{FitCommand, FitNews};
 pub use snapshot::{PeerView, ShardView, Snapshot};
 pub use state::State;
+pub use task::Task;

@@ -1,12 +1,13 @@
 //! The messages that peers send each other.
 //!
 //! Rule: every message is small (a few KB), may be lost, repeated or overtaken, and only
-//! adds knowledge: leases merge by term, checkpoints and scores are facts. Only a verified correction
+//! adds knowledge: leases merge by term, checkpoints and scores are facts. Only a verdict of the ledger
 //! discards any. Payloads never travel in a message; they are fetched by hash.
 
 use serde::{Deserialize, Serialize};
 
-use crate::{BlobRef, Hash, NodeId, ShardId, Term};
+use crate::seal::ledger::MAX_PAGE;
+use crate::{BlobRef, MAX_MEMBERS, NodeId, Page, Receipt, ShardId, Task, Term};
 
 /// Entries that one list in a message may hold; longer ones are refused before they are used.
 pub const MAX_LIST: usize = 256;
@@ -23,43 +24,6 @@ pub enum Role {
     Onlooker,
     /// A worker that takes no work for now: it keeps copies and serves them.
     Paused,
-}
-
-/// Work that a peer leases.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Task {
-    /// A shard, step after step, where activation batches stream from owner to owner.
-    Shard(ShardId),
-    /// All shards, in turn, of one branch of a chapter.
-    Branch {
-        /// The chapter, from 0.
-        chapter: u64,
-        /// The branch of the chapter, from 0.
-        branch: u16,
-    },
-}
-
-impl Task {
-    /// The first branch of `chapter`.
-    pub const fn chapter(chapter: u64) -> Self {
-        Self::Branch { chapter, branch: 0 }
-    }
-
-    /// The chapter of a branch.
-    pub(crate) const fn in_chapter(self) -> Option<u64> {
-        match self {
-            Self::Shard(_) => None,
-            Self::Branch { chapter, .. } => Some(chapter),
-        }
-    }
-
-    /// The shard, unless the task is a branch.
-    pub const fn shard(self) -> Option<ShardId> {
-        match self {
-            Self::Shard(shard) => Some(shard),
-            Self::Branch { .. } => None,
-        }
-    }
 }
 
 /// The ownership of a task.
@@ -88,9 +52,9 @@ pub struct Checkpoint {
     pub by: NodeId,
     /// Mean loss over that chapter, in millionths.
     pub loss_micro: u64,
-    /// The digest of the [`Correction`]s before it; 0 for none.
+    /// The digest of the [`Discard`](crate::Discard)s before it; 0 for none.
     pub basis: u64,
-    /// The claimed digest of its parent checkpoints; 0 if it was merged from announced changes, or is not audited.
+    /// The digest of what it was trained from; 0 if it was merged from announced changes.
     pub from: u64,
 }
 
@@ -109,30 +73,10 @@ pub struct Change {
     pub by: NodeId,
     /// Mean loss over the branch, in millionths, or over all of them.
     pub loss_micro: u64,
-    /// The digest of the [`Correction`]s before it; 0 for none.
+    /// The digest of the [`Discard`](crate::Discard)s before it; 0 for none.
     pub basis: u64,
-    /// The claimed digest of its parent checkpoints; 0 if it is not audited.
+    /// The digest of the checkpoints that it was trained from; 0 for a mean.
     pub from: u64,
-}
-
-/// A recomputed chapter whose result differs from the announced one.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Correction {
-    /// The chapter, from 0.
-    pub chapter: u64,
-    /// The checkpoints that it begins with, one per shard of the model; none for the first chapter.
-    pub starts: Vec<Checkpoint>,
-    /// The recomputed checkpoints at its end.
-    pub ends: Vec<Checkpoint>,
-    /// The accused peer, if known. It is reported, but is not proof.
-    pub against: Option<NodeId>,
-}
-
-impl Correction {
-    /// Whether the chapter ends with these checkpoints, whoever made them.
-    pub(crate) fn ends_with(&self, ends: &[Checkpoint]) -> bool {
-        self.ends.iter().map(|end| end.blob).eq(ends.iter().map(|end| end.blob))
-    }
 }
 
 /// A run of activation batches of `shard`, of the steps `from..until`, that a peer still holds.
@@ -159,17 +103,15 @@ pub struct Kept {
     pub full: bool,
 }
 
-/// How much of the others' work a peer has recomputed.
+/// The checks of one peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Audits {
-    /// Chapters recomputed in full.
+    /// Checks of all layers.
     pub checked: u64,
-    /// Chapters that were due for a check and did not get one.
+    /// Checks that failed, and had to be done again.
     pub unchecked: u64,
-    /// Parts of chapters that were recomputed to verify a peer.
+    /// Checks of the first layer.
     pub probed: u64,
-    /// Whether the run's last chapter is among the checked ones.
-    pub last: bool,
 }
 
 /// How well the assembled network does on the test set at the end of an epoch.
@@ -196,31 +138,36 @@ pub struct Heartbeat {
     pub role: Role,
     /// Whether it is handing its work over in order to leave.
     pub leaving: bool,
-    /// Whether it holds every shard's last checkpoint and has nothing left to check.
+    /// Whether it holds every shard's last checkpoint, and their seal.
     pub complete: bool,
-    /// The digest of all its [`Correction`]s; 0 for none.
+    /// The digest of all its [`Discard`](crate::Discard)s; 0 for none.
     pub basis: u64,
-    /// Measured speed in millions of multiply-accumulates a second; 0 when unknown. After
-    /// [`State::measure_link`](crate::State::measure_link), bits 40 to 62 have the link's bytes per millisecond,
-    /// and bit 63 marks a wireless link.
+    /// The digest of its ledger.
+    pub ledger: u64,
+    /// Measured speed in millions of multiply-accumulates a second; 0 when unknown.
     pub speed: u64,
+    /// The speed of its link in bytes per ms, if it has measured that.
+    pub link: Option<u64>,
+    /// Whether that link is Wi-Fi.
+    pub is_wireless: bool,
     /// The current leases that it knows, of any owner.
     pub leases: Vec<Lease>,
     /// Steps done of each shard it owns.
     pub progress: Vec<(ShardId, u64)>,
     /// Checkpoints it holds: the latest ones of each shard.
     pub held: Vec<Checkpoint>,
-    /// Changes it holds: those of branches, then means, each from the earliest chapter on. Entries with bit 14 in their
-    /// shard follow: they are the first results of other peers that it has recomputed and found right.
+    /// Changes it holds: those of branches, then means, each from the earliest chapter on.
     pub changes: Vec<Change>,
     /// Activation batches it holds.
     pub batches: Vec<BatchRun>,
     /// The latest scores it knows of.
     pub scores: Vec<Score>,
-    /// The epoch that it is scoring, from 1; 0 for none. After
-    /// [`State::share_last_score`](crate::State::share_last_score), it may be a part of the last score. Bit 62 marks a score that has
-    /// proved long. `u64::MAX` stands for a long random audit, and one less for the fit of a tuning's quick model.
-    pub evaluating: u64,
+    /// Its work beside the training.
+    pub side_work: SideWork,
+    /// Whether it is doing a check that the seal needs.
+    pub is_checking: bool,
+    /// The files of the quick model's fit that it holds.
+    pub fit: FitFiles,
     /// How much it keeps, and whether it has room for more.
     pub kept: Kept,
     /// The peers that it cannot work with.
@@ -229,94 +176,46 @@ pub struct Heartbeat {
     pub audits: Audits,
 }
 
-impl Heartbeat {
-    /// The entries of this shard in `held` are the files of the quick model's fit.
-    pub(crate) const FIT_SHARD: ShardId = ShardId(u16::MAX - 1);
-}
-
-/// The contents of [`Heartbeat::speed`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Speeds {
-    /// Millions of multiply-accumulates a second; 0 when unknown.
-    pub(crate) compute: u64,
-    /// The link, in bytes per ms.
-    pub(crate) link: Option<u64>,
-    pub(crate) is_wireless: bool,
-}
-
-/// A heartbeat cannot get another field, and no honest speed needs more bits.
-const SPEED_BITS: u32 = 40;
-const WIRELESS: u64 = 1 << 63;
-pub(crate) const MAX_SPEED: u64 = (1 << SPEED_BITS) - 1;
-
-impl Speeds {
-    pub(crate) fn unpack(packed: u64) -> Self {
-        let link = (packed & !WIRELESS) >> SPEED_BITS;
-        Self {
-            compute: packed & MAX_SPEED,
-            link: (link > 0).then_some(link),
-            is_wireless: packed & WIRELESS != 0,
-        }
-    }
-
-    pub(crate) fn pack(self) -> u64 {
-        let link = self.link.unwrap_or(0).min(!WIRELESS >> SPEED_BITS);
-        let wireless = if self.is_wireless { WIRELESS } else { 0 };
-        self.compute.min(MAX_SPEED) | link << SPEED_BITS | wireless
-    }
+/// The files of a quick model's fit that one peer holds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FitFiles {
+    /// What the quick model is made from.
+    pub inputs: Option<BlobRef>,
+    /// The quick model.
+    pub result: Option<BlobRef>,
+    /// Whether the holder has computed the result itself.
+    pub is_computed: bool,
 }
 
 /// A piece of work beside the training.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Piece {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Piece {
     /// The score of an epoch, from 1, or of a part of the last one.
     Score(u64),
     /// The fit of a tuning's quick model.
     Fit,
-    /// A long random audit.
+    /// A long check of a sampled chapter.
     Audit,
 }
 
 impl Piece {
-    const FIT: u64 = u64::MAX - 1;
-    const AUDIT: u64 = u64::MAX;
-
-    /// The number that names the piece in heartbeats and in random draws.
+    /// The number that names the piece in random draws.
     pub(crate) fn number(self) -> u64 {
         match self {
             Self::Score(epoch) => epoch,
-            Self::Fit => Self::FIT,
-            Self::Audit => Self::AUDIT,
+            Self::Fit => u64::MAX - 1,
+            Self::Audit => u64::MAX,
         }
     }
 }
 
-/// The contents of [`Heartbeat::evaluating`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct SideWork {
-    pub(crate) piece: Option<Piece>,
+/// What a peer does beside the training.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SideWork {
+    /// The piece that it leases.
+    pub piece: Option<Piece>,
     /// Whether the peer steps aside from the training for it.
-    pub(crate) is_long: bool,
-}
-
-impl SideWork {
-    /// The numbers of the fit and of an audit have this bit already.
-    const LONG: u64 = 1 << 62;
-
-    pub(crate) fn unpack(packed: u64) -> Self {
-        let piece = match packed {
-            0 | Self::LONG => None,
-            Piece::FIT => Some(Piece::Fit),
-            Piece::AUDIT => Some(Piece::Audit),
-            _ => Some(Piece::Score(packed & !Self::LONG)),
-        };
-        Self { piece, is_long: packed & Self::LONG != 0 }
-    }
-
-    pub(crate) fn pack(self) -> u64 {
-        let long = if self.is_long { Self::LONG } else { 0 };
-        self.piece.map_or(0, Piece::number) | long
-    }
+    pub is_long: bool,
 }
 
 /// Consecutive chapters of a shard that one peer trained. Merged federated runs count branches instead.
@@ -379,38 +278,34 @@ pub enum Message {
         until: u64,
     },
     /// To a reader: activation batches that the sender holds.
-    Announce(Vec<Batch>),
+    Announce {
+        /// The sender's basis.
+        basis: u64,
+        /// The batches.
+        batches: Vec<Batch>,
+    },
     /// To a new connection: the record of trainers. To all: those of a federated chapter that the sender has merged.
     Provenance(Vec<Span>),
-    /// To all, and repeatedly to peers with another basis: a chapter was false.
-    Corrected(Correction),
+    /// To all: the sender has done a check.
+    Receipt(Box<Receipt>),
+    /// To a peer whose ledger may have more: the number of receipts that the sender has of each machine.
+    LedgerWanted(Vec<(NodeId, u32)>),
+    /// The answer to [`Self::LedgerWanted`].
+    Ledger {
+        /// The tally, and the first of the receipts that were lacking.
+        page: Box<Page>,
+        /// The digest of the sender's ledger.
+        digest: u64,
+    },
+    /// To the sender's watchers: it is there, and has no news.
+    Alive,
+    /// To all, or to a late peer: these peers are to send a heartbeat.
+    Call(Vec<NodeId>),
+    /// To the members of a sweep: the sender has posted a new bulletin.
+    Posted,
 }
 
-/// A message cannot get another variant, so a call is a [`Message::Provenance`] whose spans all have this shard.
-const CALL_SHARD: ShardId = ShardId(u16::MAX);
-
 impl Message {
-    /// Tells nothing, except that its sender is there.
-    #[doc(hidden)]
-    pub fn sign_of_life() -> Self {
-        Self::Leases(Vec::new())
-    }
-
-    /// Asks peers that have fallen silent for a heartbeat.
-    #[doc(hidden)]
-    pub fn call(peers: &[NodeId]) -> Self {
-        let spans = peers.iter().map(|&by| Span { shard: CALL_SHARD, first: 0, last: 0, by });
-        Self::Provenance(spans.collect())
-    }
-
-    /// The peers that it calls, if it is a call.
-    #[doc(hidden)]
-    pub fn called(&self) -> Option<Vec<NodeId>> {
-        let Self::Provenance(spans) = self else { return None };
-        let is_call = !spans.is_empty() && spans.iter().all(|span| span.shard == CALL_SHARD);
-        is_call.then(|| spans.iter().map(|span| span.by).collect())
-    }
-
     /// Whether every list keeps its bound; a message that does not is the sender's fault.
     pub fn is_bounded(&self) -> bool {
         match self {
@@ -428,13 +323,20 @@ impl Message {
             Self::Leases(list) => list.len() <= MAX_LIST,
             Self::Checkpoints(list) => list.len() <= MAX_LIST,
             Self::Changes(list) => list.len() <= MAX_LIST,
-            Self::Announce(list) => list.len() <= MAX_LIST,
+            Self::Announce { batches: list, .. } => list.len() <= MAX_LIST,
             Self::Request { shards, .. } => shards.len() <= MAX_LIST,
             Self::Provenance(list) => list.len() <= MAX_LIST,
-            Self::Corrected(correction) => {
-                correction.starts.len().max(correction.ends.len()) <= MAX_LIST
+            Self::Call(list) => list.len() <= MAX_LIST,
+            Self::Receipt(receipt) => receipt.is_bounded(),
+            Self::LedgerWanted(counts) => counts.len() <= MAX_MEMBERS,
+            Self::Ledger { page, .. } => {
+                page.tally.is_bounded()
+                    && page.receipts.len() <= MAX_PAGE
+                    && page.receipts.iter().all(Receipt::is_bounded)
             }
-            Self::Merged { .. } | Self::Score(_) | Self::Goodbye => true,
+            Self::Merged { .. } | Self::Score(_) | Self::Goodbye | Self::Alive | Self::Posted => {
+                true
+            }
         }
     }
 
@@ -442,63 +344,26 @@ impl Message {
     pub fn largest_blob(&self) -> u64 {
         let largest = match self {
             Self::Heartbeat(beat) => {
-                let held = beat.held.iter().filter(|held| held.shard != Heartbeat::FIT_SHARD);
                 let changes = beat.changes.iter().map(|change| change.blob.size);
-                held.map(|held| held.blob.size).chain(changes).max()
+                beat.held.iter().map(|held| held.blob.size).chain(changes).max()
             }
             Self::Checkpoints(list) => list.iter().map(|checkpoint| checkpoint.blob.size).max(),
             Self::Changes(list) => list.iter().map(|change| change.blob.size).max(),
             Self::Merged { checkpoint, mean } => Some(checkpoint.blob.size.max(mean.blob.size)),
-            Self::Announce(list) => list.iter().map(|batch| batch.blob.size).max(),
-            Self::Corrected(Correction { starts, ends, .. }) => {
-                starts.iter().chain(ends).map(|checkpoint| checkpoint.blob.size).max()
-            }
+            Self::Announce { batches: list, .. } => list.iter().map(|batch| batch.blob.size).max(),
             Self::Leases(_)
             | Self::Score(_)
             | Self::Goodbye
             | Self::Request { .. }
-            | Self::Provenance(_) => None,
+            | Self::Provenance(_)
+            | Self::Receipt(_)
+            | Self::LedgerWanted(_)
+            | Self::Ledger { .. }
+            | Self::Alive
+            | Self::Call(_)
+            | Self::Posted => None,
         };
         largest.unwrap_or(0)
-    }
-}
-
-/// A heartbeat cannot get another field, so it lists attestations as changes whose shard has this bit.
-const ATTESTATION_BIT: u16 = 1 << 14;
-
-/// A witness has recomputed this result of `peer`, and got the same bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Attestation {
-    pub(crate) peer: NodeId,
-    pub(crate) chapter: u64,
-    pub(crate) shard: ShardId,
-    /// The branch; `None` for the checkpoint at the chapter's end.
-    pub(crate) branch: Option<u16>,
-    pub(crate) hash: Hash,
-}
-
-impl Attestation {
-    /// Reads an entry of a heartbeat's changes; `None` if it is an ordinary change.
-    pub(crate) fn from_listed(entry: &Change) -> Option<Self> {
-        let Change { shard, chapter, branch, blob, by, .. } = *entry;
-        if shard.0 & ATTESTATION_BIT == 0 {
-            return None;
-        }
-        let shard = ShardId(shard.0 ^ ATTESTATION_BIT);
-        Some(Self { peer: by, chapter, shard, branch, hash: blob.hash })
-    }
-
-    pub(crate) fn listed(&self) -> Change {
-        Change {
-            shard: ShardId(self.shard.0 | ATTESTATION_BIT),
-            chapter: self.chapter,
-            branch: self.branch,
-            blob: BlobRef { hash: self.hash, size: 0 },
-            by: self.peer,
-            loss_micro: 0,
-            basis: 0,
-            from: 0,
-        }
     }
 }
 
@@ -525,15 +390,10 @@ mod tests {
             Message::Leases(vec![lease; len]),
             Message::Checkpoints(vec![checkpoint(0, 10); len]),
             Message::Changes(vec![change(0, 0, None); len]),
-            Message::Announce(vec![batch; len]),
+            Message::Announce { basis: 0, batches: vec![batch; len] },
             Message::Request { seq: 1, reader: ShardId(1), shards, from: 0, until: 1 },
             Message::Provenance(vec![span; len]),
-            Message::Corrected(Correction {
-                chapter: 0,
-                starts: Vec::new(),
-                ends: vec![checkpoint(0, 10); len],
-                against: None,
-            }),
+            Message::Call(vec![A; len]),
         ]
     }
 
@@ -548,7 +408,7 @@ mod tests {
     #[test]
     fn whatever_offers_a_blob_tells_the_largest() {
         let told = with_lists_of(1).iter().filter(|message| message.largest_blob() > 0).count();
-        assert_eq!(told, 6, "two lists of a heartbeat, checkpoints, changes, batches, corrections");
+        assert_eq!(told, 5, "two lists of a heartbeat, checkpoints, changes, batches");
         let mut large = checkpoint(0, 10);
         let mean = change(0, 0, None);
         large.blob.size = u64::MAX;

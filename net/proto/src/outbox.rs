@@ -5,9 +5,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::message::Attestation;
 use crate::{
-    Batch, Change, Checkpoint, Correction, Hash, Lease, Message, NodeId, Notice, Output, Score,
+    Batch, Change, Checkpoint, Hash, Lease, Message, NodeId, Notice, Output, Receipt, Scope, Score,
     ShardId,
 };
 
@@ -54,28 +53,18 @@ pub(crate) enum Signal {
     Corrupt(Hash),
     /// A peer sent an undecodable batch.
     FalseBatch(NodeId),
-    /// A peer has a second result of a chapter.
-    Disputed(u64, NodeId),
-    /// An unverified peer's result for a shard and chapter was accepted.
-    Unverified(NodeId, ShardId, u64),
-    /// Whether a peer's work was right when it was recomputed.
-    Verdict(NodeId, bool),
-    /// A peer's first result was right when it was recomputed here.
-    Attested(Attestation),
-    /// An audit found the true ends of a chapter.
-    Recomputed(Vec<Checkpoint>),
-    /// An audit here found a false chapter.
-    Corrected(Correction),
-    /// Adopt a correction that this peer cannot verify.
-    Believed(Correction),
-    /// A peer made a false result, perhaps from a false input.
-    Doubtful(NodeId),
-    /// A peer called a true chapter false.
-    FalseClaim(NodeId),
+    /// This peer should recompute this work itself.
+    Recompute(Scope),
+    /// This peer has done a check. The receipt is not signed yet.
+    Checked(Receipt),
+    /// A peer holds a checkpoint that the ledger does not cover.
+    Uncovered(NodeId),
     /// This peer found the score of an epoch.
     Scored(Score),
     /// This peer holds the whole model.
     Complete,
+    /// No check of that model is open.
+    Sealed,
 }
 
 /// An entry of the queue.

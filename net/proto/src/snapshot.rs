@@ -47,6 +47,8 @@ pub struct Snapshot {
     pub scores: Vec<Score>,
     /// The trainer of each chapter, or branch ([`Span`]).
     pub provenance: Vec<Span>,
+    /// The checks that the seal still lacks.
+    pub open_checks: usize,
 }
 
 impl Snapshot {
@@ -58,7 +60,7 @@ impl Snapshot {
             leaving: known.is_leaving(),
             speed: own.speed,
             kept: known.kept(),
-            audits: own.audits.counts,
+            audits: own.checks.counts,
         };
         let others = known.members().iter().filter(|(_, member)| member.heard);
         let others = others.map(|(id, member)| {
@@ -71,6 +73,7 @@ impl Snapshot {
             furthest: furthest(known),
             scores: known.scores().values().copied().collect(),
             provenance: known.provenance().spans(),
+            open_checks: known.open_duties().count(),
         }
     }
 }

@@ -11,7 +11,7 @@ use std::str::FromStr;
 
 use ffp2p_files::atomic_file::{create_private, folder_of};
 use ffp2p_files::create_private_folder;
-use ffp2p_proto::NodeId;
+use ffp2p_proto::{Hash, MachineKey, NodeId, Signer};
 use libp2p::PeerId;
 use libp2p::identity::ed25519;
 
@@ -24,6 +24,7 @@ pub(crate) const SIGNATURE: usize = 64;
 /// Domain separator, and the first bytes of a certificate.
 pub(crate) const DOMAIN: &[u8; 8] = b"ffp2p-m1";
 const RESULT_DOMAIN: &[u8] = b"ffp2p-s1";
+const RECEIPT_DOMAIN: &[u8] = b"ffp2p-c1";
 
 /// Bytes of a certificate.
 pub(crate) const CERTIFICATE: usize = DOMAIN.len() + ID + SIGNATURE;
@@ -99,7 +100,7 @@ impl Machine {
 
 impl MachineId {
     #[doc(hidden)]
-    pub fn key(self) -> ffp2p_proto::requests::MachineKey {
+    pub fn key(self) -> MachineKey {
         self.0
     }
 
@@ -118,6 +119,25 @@ impl MachineId {
     #[must_use]
     pub fn of_node(node: NodeId, certificate: &[u8]) -> Option<Self> {
         signer(certificate, &node.0)
+    }
+}
+
+/// Signs the receipts of a seal as a machine. Without one, it only verifies them.
+#[derive(Debug, Default)]
+pub struct ReceiptKey(pub Option<Machine>);
+
+impl Signer for ReceiptKey {
+    fn machine(&self) -> Option<MachineKey> {
+        self.0.as_ref().map(|machine| machine.id().0)
+    }
+
+    fn sign(&self, statement: Hash) -> Vec<u8> {
+        let Some(machine) = &self.0 else { return Vec::new() };
+        machine.sign(&[RECEIPT_DOMAIN, &statement.0].concat()).to_vec()
+    }
+
+    fn verify(&self, machine: MachineKey, statement: Hash, signature: &[u8]) -> bool {
+        MachineId(machine).has_signed(&[RECEIPT_DOMAIN, &statement.0].concat(), signature)
     }
 }
 
@@ -154,7 +174,7 @@ impl FromStr for MachineId {
     type Err = MachineIdError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let hash = ffp2p_proto::Hash::from_hex(text).ok_or(MachineIdError)?;
+        let hash = Hash::from_hex(text).ok_or(MachineIdError)?;
         Ok(Self(hash.0))
     }
 }

@@ -198,8 +198,8 @@ impl Broadcasts {
 
 /// The endpoints of the peers that a message calls, because they have fallen silent.
 pub(crate) fn called(remotes: &RemoteNodes, message: &Message) -> Vec<PeerId> {
-    let called = message.called().unwrap_or_default();
-    called.into_iter().filter_map(|node| Some(remotes.member(node)?.peer)).collect()
+    let Message::Call(called) = message else { return Vec::new() };
+    called.iter().filter_map(|node| Some(remotes.member(*node)?.peer)).collect()
 }
 
 fn read(message: &gossipsub::Message) -> Option<(NodeId, Slot, Numbered)> {

@@ -170,10 +170,7 @@ impl Heartbeats {
                 vec![message]
             }
             Broadcast::Short(short) => {
-                vec![
-                    self.complete(from, short)
-                        .map_or_else(Message::sign_of_life, Message::Heartbeat),
-                ]
+                vec![self.complete(from, short).map_or(Message::Alive, Message::Heartbeat)]
             }
         }
     }
@@ -241,8 +238,7 @@ mod tests {
         let [mut sender, mut receiver] = <[Heartbeats; 2]>::default();
         sender.pack(Broadcast::Full(heartbeat(0)));
         for seq in 1..30 {
-            let expected =
-                if seq <= MAX_SHORT.into() { Message::Leases(Vec::new()) } else { heartbeat(seq) };
+            let expected = if seq <= MAX_SHORT.into() { Message::Alive } else { heartbeat(seq) };
             assert_eq!(
                 receiver.unpack(SENDER, sender.pack(Broadcast::Full(heartbeat(seq)))),
                 [expected]

@@ -1,8 +1,9 @@
 //! Tests of message encoding: round trips, pinned bytes and limits.
 
 use ffp2p_proto::{
-    Batch, BatchRun, BlobRef, Change, Checkpoint, Correction, Hash, Heartbeat, Kept, Lease,
-    MAX_LIST, Role, Score, ShardId, Span, Task, Term,
+    Account, Batch, BatchRun, BlobRef, Cause, Change, Checkpoint, Claim, Comparison, Depth,
+    Discard, FitFiles, Hash, Heartbeat, Kept, Lease, MAX_LIST, Outcome, OwnWork, Page, Piece,
+    Receipt, Role, Scope, Score, ShardId, SideWork, Span, Tally, Task, Term,
 };
 
 use super::*;
@@ -23,7 +24,10 @@ fn heartbeat() -> Message {
         leaving: false,
         complete: true,
         basis: 5,
+        ledger: 6,
         speed: 1_000,
+        link: Some(500),
+        is_wireless: true,
         leases: vec![
             Lease { task: Task::Shard(ShardId(1)), term: Term(3), owner, from: 64 },
             branch(),
@@ -33,10 +37,12 @@ fn heartbeat() -> Message {
         changes: vec![change(Some(2))],
         batches: vec![BatchRun { shard: ShardId(1), from: 90, until: 96 }],
         scores: vec![score()],
-        evaluating: 2,
+        side_work: SideWork { piece: Some(Piece::Score(2)), is_long: true },
+        is_checking: true,
+        fit: FitFiles { inputs: Some(blob(4)), result: None, is_computed: false },
         kept: Kept { batches: 9, checkpoints: 70_000, on_disk: true, full: false },
         avoids: Vec::new(),
-        audits: ffp2p_proto::Audits { checked: 3, unchecked: 1, probed: 2, last: true },
+        audits: ffp2p_proto::Audits { checked: 3, unchecked: 1, probed: 2 },
     })
 }
 
@@ -69,6 +75,62 @@ fn lease() -> Lease {
     Lease { task: Task::Shard(ShardId(0)), term: Term(1), owner: NodeId([1; 32]), from: 0 }
 }
 
+const SCOPE: Scope =
+    Scope { chapter: 70_000, since: 70_000, depth: Depth::AllLayers, branch: Some(2) };
+
+fn receipt() -> Receipt {
+    let claim = Claim {
+        shard: ShardId(1),
+        branch: Some(2),
+        by: NodeId([2; 32]),
+        from: u64::MAX,
+        hash: blob(8).hash,
+    };
+    Receipt {
+        checker: NodeId([1; 32]),
+        machine: [3; 32],
+        number: 3,
+        scope: SCOPE,
+        basis: u64::MAX,
+        outcome: Outcome::Different,
+        comparison: Some(Comparison {
+            claim,
+            found: blob(9).hash,
+            starts: u64::MAX,
+            is_direct: true,
+        }),
+        own_work: OwnWork::Absent,
+        signature: vec![7; 64],
+    }
+}
+
+fn page(accounts: usize, receipts: usize) -> Page {
+    let machine = NodeId([2; 32]);
+    let tally = Tally {
+        accounts: vec![Account { machine, first: SCOPE, last: SCOPE }; accounts],
+        covered: vec![64, 32],
+        inherited: 32,
+        rates: [(5, 0)].into(),
+        discards: [Discard { chapter: 1, cause: Cause::Machine(machine) }].into(),
+    };
+    Page { tally, receipts: vec![receipt(); receipts] }
+}
+
+#[test]
+fn the_largest_page_of_a_ledger_fits_into_a_message() {
+    let message = |accounts, receipts| Message::Ledger {
+        page: Box::new(page(accounts, receipts)),
+        digest: 0,
+    };
+    assert!(
+        message(512, 64).is_bounded()
+            && !message(513, 64).is_bounded()
+            && !message(512, 65).is_bounded()
+    );
+    let room_for_discards = 128 * 40;
+    assert!(encode(&message(512, 64), MAX_MESSAGE - room_for_discards).is_ok());
+}
+
 fn every_kind() -> Vec<Message> {
     vec![
         heartbeat(),
@@ -85,19 +147,19 @@ fn every_kind() -> Vec<Message> {
             from: 0,
             until: 32,
         },
-        Message::Announce(vec![batch(5)]),
+        Message::Announce { basis: 5, batches: vec![batch(5)] },
         Message::Provenance(vec![Span {
             shard: ShardId(0),
             first: 0,
             last: 4,
             by: NodeId([1; 32]),
         }]),
-        Message::Corrected(Correction {
-            chapter: 3,
-            starts: vec![checkpoint()],
-            ends: vec![checkpoint()],
-            against: Some(NodeId([3; 32])),
-        }),
+        Message::Receipt(Box::new(receipt())),
+        Message::LedgerWanted(vec![(NodeId([1; 32]), 3)]),
+        Message::Ledger { page: Box::new(page(1, 1)), digest: 6 },
+        Message::Alive,
+        Message::Call(vec![NodeId([1; 32])]),
+        Message::Posted,
     ]
 }
 
@@ -112,9 +174,14 @@ fn kind(message: &Message) -> &'static str {
         Message::Score(_) => "Score",
         Message::Goodbye => "Goodbye",
         Message::Request { .. } => "Request",
-        Message::Announce(_) => "Announce",
+        Message::Announce { .. } => "Announce",
         Message::Provenance(_) => "Provenance",
-        Message::Corrected(_) => "Corrected",
+        Message::Receipt(_) => "Receipt",
+        Message::LedgerWanted(_) => "LedgerWanted",
+        Message::Ledger { .. } => "Ledger",
+        Message::Alive => "Alive",
+        Message::Call(_) => "Call",
+        Message::Posted => "Posted",
     }
 }
 
@@ -189,7 +256,7 @@ fn a_list_that_claims_to_be_huge_is_refused() {
 
 #[test]
 fn a_list_beyond_its_bound_is_refused() {
-    let long = Message::Announce(vec![batch(0); MAX_LIST + 1]);
+    let long = Message::Announce { basis: 5, batches: vec![batch(0); MAX_LIST + 1] };
     let bytes = encode(&long, MAX_MESSAGE).unwrap();
     assert_eq!(decode(&bytes), Err(WireError::Unbounded));
     let shards = vec![ShardId(0); MAX_LIST + 1];
@@ -207,19 +274,19 @@ fn a_broadcast_is_read_within_the_same_bounds() {
     }
     let longer = [&bytes[..], &[0]].concat();
     assert_eq!(decode_broadcast(&longer), Err(WireError::Trailing(1)));
-    let long = Message::Announce(vec![batch(0); MAX_LIST + 1]);
+    let long = Message::Announce { basis: 5, batches: vec![batch(0); MAX_LIST + 1] };
     for unbounded in [numbered(long, 0), numbered(Message::Goodbye, MAX_AUDIENCE + 1)] {
         let bytes = to_bytes(&unbounded, MAX_MESSAGE).unwrap();
         assert_eq!(decode_broadcast(&bytes), Err(WireError::Unbounded));
     }
-    let large = Message::Announce(vec![batch(0); 2 * MAX_LIST]);
+    let large = Message::Announce { basis: 5, batches: vec![batch(0); 2 * MAX_LIST] };
     let result = encode_broadcast(&numbered(large, 0));
     assert!(matches!(result, Err(WireError::TooLarge { max: MAX_BROADCAST, .. })));
 }
 
 #[test]
 fn a_message_beyond_the_cap_is_not_sent() {
-    let result = encode(&Message::Announce(vec![batch(0); MAX_LIST]), 1_024);
+    let result = encode(&Message::Announce { basis: 5, batches: vec![batch(0); MAX_LIST] }, 1_024);
     assert!(matches!(result, Err(WireError::TooLarge { max: 1_024, .. })));
     assert!(matches!(decode(&vec![0; MAX_MESSAGE + 1]), Err(WireError::TooLarge { .. })));
 }

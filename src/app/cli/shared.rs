@@ -115,8 +115,8 @@ pub struct KeepArgs {
     /// Stop accepting other nodes' checkpoints when checkpoints take this much space
     #[arg(long, value_name = "MIB", default_value_t = 4096)]
     pub(crate) copy_space: u64,
-    /// Percent of this node's work to spend on checking other nodes' results; `all` checks every result, and
-    /// 0 none
+    /// Percent of the chapters to compute again, besides each machine's first and last result; the highest value in a run
+    /// holds, and `all` checks every result
     #[arg(long, value_name = "PERCENT|all", default_value_t = AUDIT_PERCENT, value_parser = parse_audit)]
     pub(crate) audit: u64,
 }

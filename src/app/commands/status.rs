@@ -202,7 +202,8 @@ impl Outline {
 
 impl Status<'_> {
     fn percent(&self) -> u64 {
-        self.observer.percent_done(self.spec, &self.snapshot)
+        let percent = self.observer.percent_done(self.spec, &self.snapshot);
+        if self.snapshot.open_checks > 0 { percent.min(99) } else { percent }
     }
 
     /// The settings that differ from their defaults.
@@ -275,7 +276,6 @@ impl Status<'_> {
             checked: sum.checked.saturating_add(peer.audits.checked),
             unchecked: sum.unchecked.saturating_add(peer.audits.unchecked),
             probed: sum.probed.saturating_add(peer.audits.probed),
-            last: sum.last || peer.audits.last,
         })
     }
 
@@ -451,8 +451,11 @@ impl Status<'_> {
         }
 
         lines.extend(self.leaving_advice());
-        let Audits { checked, unchecked, probed, .. } = self.audits();
-        lines.push(format!("audits of chapters: {checked} checked, {unchecked} due but not checked, {probed} checked in part"));
+        let Audits { checked, probed, .. } = self.audits();
+        let open = snapshot.open_checks;
+        lines.push(format!(
+            "checks: {checked} of all layers, {probed} of the first, {open} still due"
+        ));
         if let Some(score) = snapshot.scores.last() {
             lines.extend(sentence(&eval_event(spec, score)));
         }

@@ -48,7 +48,7 @@ impl RunResult {
             if loaded.as_ref().is_none_or(|(own, _)| *own != hash) {
                 let env = Env::process();
                 let run = kept_runs(env).into_iter().find(|run| run.id().to_string() == id)?;
-                let model = assemble(env, &run.spec, &run.stores, true, Which::Best).ok()?;
+                let (model, _) = assemble(env, &run.spec, &run.stores, true, Which::Best).ok()?;
                 *loaded = (model.hash().to_string() == hash).then_some((hash, model));
             }
             loaded.as_ref().map(|(_, model)| answer(model))

@@ -12,7 +12,7 @@ use std::{
     time::Instant,
 };
 
-use ffp2p_proto::{Claim, Hash, NodeId, PieceChecks, PieceLeases, Time};
+use ffp2p_proto::{Hash, NodeId, PieceChecks, PieceClaim, PieceLeases, Time};
 
 use super::{
     auditor::{Audit, Auditor, Compute},
@@ -274,7 +274,8 @@ impl<'a> SharedWork<'a> {
             return;
         }
         let claims = rows.zip(self.format.split(&piece.inputs));
-        let claims = Vec::from_iter(claims.map(|((key, row), input)| Claim { key, input, row }));
+        let claims =
+            Vec::from_iter(claims.map(|((key, row), input)| PieceClaim { key, input, row }));
         self.checks.submit(
             *helper,
             &claims,

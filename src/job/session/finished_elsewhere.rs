@@ -55,7 +55,7 @@ impl<F: Frontend> Session<F> {
                     let label = entry.label();
                     note(sink, format!("{holder} has finished run {label}; fetching its model"));
                     match offer.fetch_checkpoints(&self.env, lookout.net(), sink).await {
-                        Ok(checkpoints) => selected.fetched = checkpoints,
+                        Ok(fetched) => selected.fetched = fetched,
                         Err(error) => note(sink, format!("{error}; training goes on here")),
                     }
                     return Ok(false);

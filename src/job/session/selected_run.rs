@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-use ffp2p_proto::{AUDIT_ALL, Checkpoint};
+use ffp2p_proto::AUDIT_ALL;
 
 use super::SessionOptions;
 use crate::{
@@ -12,6 +11,7 @@ use crate::{
     env::Env,
     events::EventSink,
     job::{Mode, PreparedJob},
+    node::Fetched,
     node::{
         Announcement, Arrival, Inputs, JoinError, Network,
         description::{
@@ -50,7 +50,7 @@ pub(crate) struct SelectedRun {
     /// Holds the run's place in the catalogue until it is recorded.
     pub(super) ticket: Option<Ticket>,
     /// Its last checkpoints, if a helper has finished it.
-    pub(super) fetched: Vec<(Checkpoint, Bytes)>,
+    pub(super) fetched: Fetched,
     /// The download of its photos.
     pub(super) arrival: Option<Arc<Arrival>>,
     /// The flags of a new run, with those that `--time` has chosen.
@@ -69,7 +69,7 @@ impl SelectedRun {
             is_demonstration: false,
             announcement: None,
             ticket: None,
-            fetched: Vec::new(),
+            fetched: Fetched::default(),
             arrival: None,
             flags: None,
         }

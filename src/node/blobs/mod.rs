@@ -19,7 +19,7 @@ use std::{
 
 use bytes::Bytes;
 use ffp2p_net::{BlobSource, cut};
-use ffp2p_proto::{Checkpoint, Hash, NodeId};
+use ffp2p_proto::{Checkpoint, Hash, NodeId, Page};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -200,6 +200,12 @@ impl BlobStore {
         self.retention.lock().add(checkpoint);
         if let (Some(disk), Some(bytes)) = (&self.disk, self.get(&checkpoint.blob.hash)) {
             disk.keep(checkpoint, bytes);
+        }
+    }
+
+    pub(super) fn keep_ledger(&self, page: Page) {
+        if let Some(disk) = &self.disk {
+            disk.keep_ledger(page);
         }
     }
 

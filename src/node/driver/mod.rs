@@ -88,8 +88,6 @@ pub struct Node {
     events: mpsc::Receiver<ffp2p_net::Event>,
     answers: mpsc::Receiver<Vec<Reply>>,
     store_events: mpsc::Receiver<StoreEvent>,
-    /// Peers that the same command started; closed unless [`Node::siblings`] was called.
-    siblings: mpsc::Receiver<ffp2p_proto::NodeId>,
     started: Instant,
     finished: bool,
     /// The runs that the node may move to.
@@ -124,11 +122,9 @@ impl Node {
         self.own_state.subscribe()
     }
 
-    /// Takes the peers that the same command started, whose first results need no check.
-    pub(crate) fn siblings(&mut self) -> mpsc::Sender<ffp2p_proto::NodeId> {
-        let (sender, siblings) = mpsc::channel(super::error::MAX_MACHINES);
-        self.siblings = siblings;
-        sender
+    /// Other nodes use this machine's processor too, so this one checks nothing unasked.
+    pub(crate) fn share_processor(&mut self) {
+        self.state.share_processor();
     }
 
     /// Runs until the run is complete or the node is stopped.
@@ -188,7 +184,8 @@ impl Node {
             summary.apply(&eval_event(&self.shell.spec, score));
         }
         let checkpoints = self.shell.completion.read_checkpoints()?;
-        Some(Box::new(Finished { checkpoints, provenance: snapshot.provenance, summary }))
+        let seal = self.shell.completion.sealed_model()?;
+        Some(Box::new(Finished { checkpoints, provenance: snapshot.provenance, seal, summary }))
     }
 
     fn on_dismissal(&mut self, Dismissal { is_stopped, is_last }: Dismissal) {
@@ -289,7 +286,6 @@ impl Node {
                     self.on_control(control)?;
                 }
                 dismissal = &mut recalled, if !self.finished => self.on_dismissal(dismissal),
-                Some(peer) = self.siblings.recv() => self.state.vouch_for(peer),
                 answers = self.answers.recv() => {
                     for answer in answers.ok_or(NodeError::Stopped("trainer"))? {
                         let inputs = self.shell.on_trainer(answer, &mut self.state);
@@ -318,7 +314,7 @@ impl Node {
                 _ = progress.tick() => self.on_tick()?,
             }
             self.shell.reporter.awaits(self.state.awaited());
-            self.shell.trainer.set_audit_yields(self.state.audit_yields_to_training());
+            self.shell.trainer.set_audit_yields(self.state.check_yields_to_training());
         }
         Ok(())
     }
@@ -386,7 +382,6 @@ impl Node {
         let snapshot = self.state.snapshot();
         self.report_progress(&snapshot);
         self.publish_state();
-        self.state.note_machines(&self.shell.net.machines());
         self.shell.bundles.enable(self.state.trains_alone());
 
         let arrival = self.shell.arrival.upgrade();

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-use ffp2p_proto::{Checkpoint, Config, Input, NodeId, Role, State, Time};
+use ffp2p_proto::{Checkpoint, Config, Input, NodeId, Page, Role, State, Time};
 use tokio::{
     sync::{mpsc, watch},
     time::Instant,
@@ -34,8 +33,8 @@ use crate::{
         reporting::Reporter,
         sharing::Serving,
         shell::Shell,
-        trainer::{ComputeGate, Reply, Trainer},
-        types::{Inputs, Launch, Settings},
+        trainer::{ComputeGate, InjectedFault, Reply, Trainer},
+        types::{Fetched, Inputs, Launch, Settings},
     },
     spec::{
         Run, Spec,
@@ -58,6 +57,14 @@ struct Channels {
     events: mpsc::Receiver<ffp2p_net::Event>,
     answers: mpsc::Receiver<Vec<Reply>>,
     store_events: mpsc::Receiver<StoreEvent>,
+}
+
+/// What a node finds in its store, or is given, at its start.
+struct Restored {
+    ledgers: Vec<Page>,
+    /// The checkpoints on its disk.
+    stored: Vec<Checkpoint>,
+    fetched: Vec<Checkpoint>,
 }
 
 impl Node {
@@ -92,12 +99,12 @@ impl Node {
         }
 
         let (mut node, restored) = Self::assemble(env, launch, network, settings, sink).await?;
-        if !node.has_data() {
+        if !node.has_data() || !node.shell.spec.is_trainable_here() {
             node.handle([Input::Pause])?;
         }
         node.restore(restored)?;
         if node.has_data() {
-            node.check_rounding()?;
+            node.check_rounding();
         }
         Ok(node)
     }
@@ -109,7 +116,7 @@ impl Node {
         network: ffp2p_net::Config,
         settings: Settings,
         sink: Box<dyn EventSink>,
-    ) -> Result<(Self, Vec<Checkpoint>), NodeError> {
+    ) -> Result<(Self, Restored), NodeError> {
         let Settings { threads, nice, name, config, out, disk, durability } = settings;
         let spec = inputs.spec().clone();
         let plan = spec.run_plan();
@@ -146,7 +153,7 @@ impl Node {
             Trainer::start(env, schedule, Arc::clone(&gate), sender, plan.is_by_chapter())
                 .map_err(NodeError::NoThread)?;
 
-        let mut state = first_state(net.id(), &inputs, config);
+        let mut state = first_state(net.id(), machine.clone(), &inputs, config);
         let context = Arc::new(TaskContext {
             env: env.clone(),
             inputs,
@@ -193,8 +200,6 @@ impl Node {
         job_share: JobShare,
         Channels { events, answers, store_events }: Channels,
     ) -> Self {
-        // Closed, until the caller asks for its sender.
-        let (_, siblings) = mpsc::channel(1);
         Self {
             state,
             job_share,
@@ -208,7 +213,6 @@ impl Node {
             store_events,
             started: Instant::now(),
             finished: false,
-            siblings,
             fits: None,
             own_request: None,
             own_state: watch::Sender::default(),
@@ -218,7 +222,15 @@ impl Node {
         }
     }
 
-    fn restore(&mut self, restored: Vec<Checkpoint>) -> Result<(), NodeError> {
+    fn restore(
+        &mut self,
+        Restored { ledgers, stored, fetched }: Restored,
+    ) -> Result<(), NodeError> {
+        self.handle(ledgers.into_iter().map(|page| Input::RestoredLedger(Box::new(page))))?;
+        for checkpoint in &fetched {
+            self.shell.store.keep(*checkpoint);
+        }
+        let restored = [stored, fetched].concat();
         self.shell.restore(&restored);
         for checkpoint in restored {
             // Forged checkpoints may share a blob, which is removed with the first of them.
@@ -229,18 +241,15 @@ impl Node {
         Ok(())
     }
 
-    /// Pauses the node if its processor rounds differently from the run's.
-    fn check_rounding(&mut self) -> Result<(), NodeError> {
+    /// Tells the user if the processor rounds differently from the run's, or from most.
+    fn check_rounding(&mut self) {
         let spec = &self.shell.spec;
         if !spec.is_trainable_here() {
             self.shell.reporter.note(REPLICA_ONLY);
             self.shell.trainer.pause(true);
-            return self.handle([Input::Pause]);
-        }
-        if !spec.rounding.is_usual() {
+        } else if !spec.rounding.is_usual() {
             self.shell.reporter.note(NO_FMA);
         }
-        Ok(())
     }
 }
 
@@ -284,32 +293,36 @@ fn describe(inputs: &Inputs, is_demonstration: bool) -> ffp2p_net::AboutData {
 fn open_store(
     disk: Option<Disk>,
     events: mpsc::Sender<StoreEvent>,
-    fetched: Vec<(Checkpoint, Bytes)>,
+    Fetched { checkpoints, ledger }: Fetched,
     spec: &Spec,
-) -> Result<(Arc<BlobStore>, Vec<Checkpoint>), NodeError> {
-    let (store, mut restored) = BlobStore::open(disk, events)?;
-    for (checkpoint, bytes) in fetched {
+) -> Result<(Arc<BlobStore>, Restored), NodeError> {
+    let own = disk.as_ref().map_or(Ok(None), Disk::ledger)?;
+    let ledgers = own.into_iter().chain(ledger).collect();
+    let (store, stored) = BlobStore::open(disk, events)?;
+    let mut fetched = Vec::new();
+    for (checkpoint, bytes) in checkpoints {
         store.insert(checkpoint.blob.hash, bytes);
-        store.keep(checkpoint);
-        restored.push(checkpoint);
+        fetched.push(checkpoint);
     }
     store.make_room_for(checkpoints_len(&spec.network), branch_batches_len(spec));
-    Ok((Arc::new(store), restored))
+    Ok((Arc::new(store), Restored { ledgers, stored, fetched }))
 }
 
-fn first_state(me: NodeId, inputs: &Inputs, config: Config) -> State {
+fn first_state(me: NodeId, machine: ffp2p_net::Machine, inputs: &Inputs, config: Config) -> State {
+    // A check needs the data.
+    let audit_percent = inputs.run().map_or(0, |_| config.audit_percent);
+    let config = Config { audit_percent, ..config };
+    let mut state = State::with_plan(me, Role::Worker, inputs.spec().run_plan(), config, Time(0));
+    state.sign_with(Box::new(ffp2p_net::ReceiptKey(Some(machine))));
     let Some(run) = inputs.run() else {
-        // An audit needs the data.
-        let config = Config { audit_percent: 0, ..config };
-        let mut state =
-            State::with_plan(me, Role::Worker, inputs.spec().run_plan(), config, Time(0));
         state.disable_merging();
         state.skip_scores();
         return state;
     };
-    let mut state = State::with_plan(me, Role::Worker, run.spec.run_plan(), config, Time(0));
     state.queue_short_steps();
-    state.allow_whole_chapters();
+    if InjectedFault::of_process().is_none() {
+        state.allow_whole_chapters();
+    }
     state.measure_link(branch_results_len(&run.spec.network));
     if shares_last_score(&run.spec, run.data.shape().test) {
         state.share_last_score();

@@ -73,9 +73,15 @@ async fn model_of_a_lossy_node(run: Run) -> (Option<Hash>, usize) {
     // Repeating the same final checkpoints keeps the model; different ones retract it.
     let ends: Vec<_> =
         node.state.snapshot().furthest.iter().map(|(checkpoint, _)| *checkpoint).collect();
-    assert!(node.shell.completion.complete(ends.clone(), Vec::new()));
+    let seal = node.state.seal().unwrap();
+    let with = |checkpoints| crate::node::completion::Final {
+        checkpoints,
+        provenance: Vec::new(),
+        seal: seal.clone(),
+    };
+    assert!(node.shell.completion.complete(with(ends.clone())));
     let model = node.shell.completion.model();
-    assert!(!node.shell.completion.complete(ends[1..].to_vec(), Vec::new()));
+    assert!(!node.shell.completion.complete(with(ends[1..].to_vec())));
     close(node).await;
     (model, losing.join().unwrap())
 }

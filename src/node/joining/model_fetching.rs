@@ -9,6 +9,7 @@ use super::{discovery::FoundRun, observer::Observer};
 use crate::{
     backbone::missing_networks,
     env::Env,
+    events::checks::{Checks, Sealing},
     events::{
         EventSink, Note,
         notes::{WaitReporter, note},
@@ -20,7 +21,7 @@ use crate::{
         sharing::{Patience, fetch_weights},
     },
     spec::Spec,
-    store::kept::assembly::unfinished_message,
+    store::kept::assembly::{UNSEALED, unfinished_message},
     text::thousands,
 };
 
@@ -87,11 +88,12 @@ async fn await_model(
 ) -> Result<Model, JoinError> {
     let spec = &run.spec()?.clone();
     let takes_latest = if_unfinished == IfUnfinished::TakeLatest;
-    let mut wait = if_unfinished == IfUnfinished::Wait;
+    let waits_for_end = if_unfinished == IfUnfinished::Wait;
+    let mut wait = waits_for_end;
     let mut notes = WaitReporter::default();
     let model = loop {
         if let Some(complete) = observer.step().await? {
-            break final_model(env, &observer, spec, which, &complete);
+            break final_model(env, &observer, spec, which, &complete, sink);
         }
         let snapshot = observer.snapshot();
         let missing = missing(spec, &snapshot);
@@ -108,16 +110,14 @@ async fn await_model(
         }
         if spec.baseline().is_some() && !has_quick && observer.elapsed() > ANNOUNCE_TIMEOUT {
             let is_coming = observer.is_quick_model_in_reach();
+            let awaits_checks = !takes_latest && snapshot.open_checks > 0;
             match which {
-                Which::Tuned if is_trained && !is_coming => {
+                Which::Tuned if is_trained && !is_coming && !awaits_checks => {
                     break partial_model(env, &mut observer, spec, which, sink).await;
                 }
                 Which::Tuned => {}
                 Which::Best if !(is_trained || takes_latest) => {}
-                _ if is_coming
-                    || (if_unfinished == IfUnfinished::Wait
-                        && !env.requests().is_stopped(run.id)) =>
-                {
+                _ if is_coming || (waits_for_end && !env.requests().is_stopped(run.id)) => {
                     notes.update(sink, Some("waiting for the quick model".to_owned()));
                     continue;
                 }
@@ -144,7 +144,8 @@ async fn await_model(
         {
             break partial_model(env, &mut observer, spec, which, sink).await;
         }
-        if let Some(missing) = missing
+        let is_stranded = snapshot.open_checks > 0 && !has_workers(&snapshot);
+        if let Some(missing) = missing.or_else(|| is_stranded.then(|| UNSEALED.to_owned()))
             && !wait
             && observer.elapsed() > ANNOUNCE_TIMEOUT
         {
@@ -174,11 +175,15 @@ async fn add_scores(run: &mut FoundRun, observer: &mut Observer, spec: &Spec, aw
     }
 }
 
+fn has_workers(snapshot: &Snapshot) -> bool {
+    snapshot.peers.iter().any(|peer| peer.role == Role::Worker)
+}
+
 /// Says why the model has not come yet. Fails if the run was stopped.
 fn reason_to_wait(env: &Env, snapshot: &Snapshot, run: &FoundRun) -> Result<String, JoinError> {
     let roles: Vec<Role> = snapshot.peers.iter().map(|peer| peer.role).collect();
     let label = run.label();
-    let message = if roles.contains(&Role::Worker) {
+    let message = if has_workers(snapshot) {
         format!("waiting for the model of run {label}")
     } else if roles.contains(&Role::Paused) {
         format!("nobody is training run {label}, because its machines are paused; waiting for them")
@@ -215,7 +220,11 @@ fn final_model(
     spec: &Spec,
     which: Which,
     complete: &[Checkpoint],
+    sink: &mut dyn EventSink,
 ) -> Result<Model, JoinError> {
+    if let Some(seal) = observer.seal() {
+        Sealing::Sealed(Checks::of(&seal, &spec.run_plan())).tell(sink);
+    }
     Ok(Model::assemble(
         env,
         spec,
@@ -242,6 +251,9 @@ async fn partial_model(
             let done = thousands(step);
             let steps = thousands(spec.network.steps);
             note(sink, format!("this is the model after step {done} of {steps}"));
+            if step < spec.network.steps || observer.snapshot().open_checks > 0 {
+                Sealing::Pending.tell(sink);
+            }
             return Ok(Model::assemble(env, spec, step, provenance, which, |shard| {
                 found.remove(&shard)
             })?);
@@ -252,7 +264,7 @@ async fn partial_model(
         let until = observer.elapsed() + NEXT_STEP_TIMEOUT;
         while latest_step(observer) <= known && observer.elapsed() < until {
             if let Some(complete) = observer.step().await? {
-                return final_model(env, observer, spec, which, &complete);
+                return final_model(env, observer, spec, which, &complete, sink);
             }
         }
     }

@@ -7,10 +7,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use ffp2p_net::{About, BlobSource, Contribution, Event, Handle, Traffic};
+use ffp2p_net::{About, BlobSource, Contribution, Event, Handle, ReceiptKey, Traffic};
 use ffp2p_proto::{
-    Checkpoint, Config, FitCommand, Hash, Input, Message, NodeId, Notice, Output, Role, ShardId,
-    Snapshot, State, Time, transfer::PIECE,
+    Checkpoint, Config, FitCommand, Hash, Input, Message, NodeId, Notice, Output, Role, Seal,
+    ShardId, Snapshot, State, Time, transfer::PIECE,
 };
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
@@ -83,15 +83,15 @@ impl Observer {
         let run = network.run.insert(info).id;
         let (net, events) = start_node(env, network, blobs).await.map_err(NodeError::from)?;
 
-        // An observer cannot audit, but a non-zero share makes it distrust unverified models.
-        let config =
-            Config { audit_percent: u64::from(role == Role::Observer), ..Config::default() };
+        let mut state =
+            State::with_plan(net.id(), role, spec.run_plan(), Config::default(), Time(0));
+        state.sign_with(Box::new(ReceiptKey::default()));
         Ok(Self {
             env: env.clone(),
             run,
             tuning: None,
             role,
-            state: State::with_plan(net.id(), role, spec.run_plan(), config, Time(0)),
+            state,
             names: Names::new(net.id(), name),
             job_share: JobShare::new(net.clone(), Gauge::default()),
             downloads: Downloads::new(env, Visit::from_member(net.clone(), run)),
@@ -286,6 +286,11 @@ impl Observer {
 
     pub(crate) fn snapshot(&self) -> Snapshot {
         self.state.snapshot()
+    }
+
+    /// The seal of the checkpoints that [`Self::step`] has returned.
+    pub(crate) fn seal(&self) -> Option<Seal> {
+        self.state.seal()
     }
 
     pub(crate) fn pace(&self, peer: NodeId) -> Option<MachinePace> {

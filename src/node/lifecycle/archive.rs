@@ -25,10 +25,12 @@ use crate::{
     store::{
         Disk, Origin,
         kept::{
+            assembly::stored_seal,
             catalogue::{Catalogue, Entry, Storage},
             helped::{MAX_RUNS, is_owed},
             summary::Summary,
         },
+        ledger::{SealedModel, has_ledger},
         quick_model,
     },
     system::{activity::note_transfer, now_ms},
@@ -66,6 +68,7 @@ impl Archived {
             checkpoints,
             provenance,
             quick: None,
+            seal: None,
         };
         Self {
             entry: entry.clone(),
@@ -76,7 +79,14 @@ impl Archived {
         }
     }
 
-    /// `None` unless a store has the whole model.
+    fn add_seal(&mut self, seal: &SealedModel) {
+        let Ok(bytes) = serde_json::to_vec(seal) else { return };
+        let (blob, bytes) = hashed(bytes);
+        self.manifest.seal = Some(blob);
+        self.files.insert(blob.hash, Content::Temporary(Spool::temporary(bytes.into())));
+    }
+
+    /// `None` unless a store has the whole model, with its seal if it needs one.
     fn from_stores(env: &Env, entry: &Entry) -> Option<Self> {
         let state = Catalogue::of(env).state();
         entry.origins(&state).into_iter().find_map(|Origin { spec, store, .. }| {
@@ -89,6 +99,13 @@ impl Archived {
                     listed.iter().find(|(end, _)| (end.shard, end.step) == (shard, plan.steps))
                 })
                 .collect::<Option<_>>()?;
+
+            let hashes = Vec::from_iter(ends.iter().map(|(end, _)| end.blob.hash));
+            let seal = stored_seal(&spec, std::slice::from_ref(&store))
+                .filter(|it| it.seal.ends == hashes);
+            if seal.is_none() && has_ledger(&entry.folder_in(&store)) {
+                return None;
+            }
 
             let files = ends
                 .iter()
@@ -104,8 +121,11 @@ impl Archived {
             let mut archived =
                 Self::new(entry, &spec, ends.iter().map(|(end, _)| *end).collect(), summary);
             archived.manifest.quick = blob;
-            (blob.is_some() || spec.late_fit_inputs().is_none())
-                .then_some(Self { files, ..archived })
+            archived.files = files;
+            if let Some(seal) = &seal {
+                archived.add_seal(seal);
+            }
+            (blob.is_some() || spec.late_fit_inputs().is_none()).then_some(archived)
         })
     }
 }
@@ -162,12 +182,13 @@ impl Archive {
     }
 
     pub(super) fn add(&self, entry: &Entry, spec: &Spec, finished: Finished, head_start_ms: u64) {
-        let Finished { checkpoints, provenance, summary } = finished;
+        let Finished { checkpoints, provenance, seal, summary } = finished;
         let ends = checkpoints.iter().map(|(end, _)| *end).collect();
         let files =
             Archived::from_stores(&self.env, entry).map(|stored| stored.files).unwrap_or_default();
         let mut new =
             Archived { files, head_start_ms, ..Archived::new(entry, spec, ends, summary) };
+        new.add_seal(&seal);
         if provenance.len() <= MAX_SPANS {
             new.manifest.provenance = provenance;
         }

@@ -144,6 +144,8 @@ impl<'a> Export<'a> {
             let is_finished = is_stored || chosen.is_offered();
             let live = chosen.live.clone().filter(|live| live.is_complete() || !is_finished);
 
+            // The last score does not wait for the seal.
+            let is_sealed = live.as_ref().is_none_or(|live| live.is_complete());
             // The scores belong to the spec of the run. A quick model has another.
             let (model, spec, summary) = match live {
                 Some(mut live) => {
@@ -169,11 +171,8 @@ impl<'a> Export<'a> {
                         find_offer(self.lookout.net(), run, |_| true).await
                     };
                     let Some(offer) = offer else {
-                        return Ok(self.exported(
-                            self.read_stored(&chosen, &around, sink)?,
-                            run,
-                            is_stored,
-                        ));
+                        let model = self.read_stored(&chosen, &around, sink)?;
+                        return Ok(self.exported(model, run, is_stored));
                     };
                     (self.query.check)(offer.spec())?;
                     let model = offer
@@ -183,7 +182,8 @@ impl<'a> Export<'a> {
                 }
             };
 
-            let exported = self.exported(model, run, summary.final_score(&spec).is_some());
+            let exported =
+                self.exported(model, run, is_sealed && summary.final_score(&spec).is_some());
             let run = chosen.in_words(found.elapsed());
             let message =
                 format!("exporting run {run}: {}", summary.in_words(&exported.model.spec));
@@ -467,7 +467,9 @@ impl<'a> Export<'a> {
             let label = format!("{}, kept on this machine", chosen.label());
             note(sink, self.export_note(message, label, &Summary::of(self.env, &run), &run.spec));
             check(&run.spec)?;
-            return Ok(assemble(self.env, &run.spec, &run.stores, now, which)?);
+            let (model, sealing) = assemble(self.env, &run.spec, &run.stores, now, which)?;
+            sealing.tell(sink);
+            return Ok(model);
         }
 
         let Some(origin) = origins(self.env, chosen).find(|origin| now || origin.is_complete())
@@ -480,7 +482,9 @@ impl<'a> Export<'a> {
             format!("exporting run {} as kept in {}", chosen.label(), shown_path(&origin.store)),
         );
         check(&origin.spec)?;
-        Ok(assemble(self.env, &origin.spec, &[origin.store], now, which)?)
+        let (model, sealing) = assemble(self.env, &origin.spec, &[origin.store], now, which)?;
+        sealing.tell(sink);
+        Ok(model)
     }
 }
 

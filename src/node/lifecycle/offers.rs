@@ -1,12 +1,12 @@
 //! What helpers say of the runs that they have left, and how a model is fetched from them.
 //!
-//! Rule: an offer is a peer's word. Its checkpoints must fit the run, but are only as trustworthy as that peer.
+//! Rule: an offer is a peer's word. Its checkpoints must fit the run, and its seal must hold.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
-use ffp2p_net::{Config, Handle, MAX_BLOB, PeerInfo, is_node_name};
-use ffp2p_proto::{BlobRef, Checkpoint, Hash, MAX_FIT_BYTES, Span, requests::Status};
+use ffp2p_net::{Config, Handle, MAX_BLOB, PeerInfo, ReceiptKey, is_node_name};
+use ffp2p_proto::{BlobRef, Checkpoint, Hash, MAX_FIT_BYTES, Seal, Span, requests::Status};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 
@@ -15,14 +15,18 @@ use crate::{
     backbone::blob_of,
     env::Env,
     events::EventSink,
+    events::checks::{Checks, Sealing},
     model::{Model, ModelError, Which, adopt_baseline, computed_baseline},
     node::{
-        JoinError,
+        Fetched, JoinError,
         description::is_id_of,
         sharing::{Patience, Visit, download_model},
     },
     spec::Spec,
-    store::kept::{catalogue::Catalogue, summary::Summary},
+    store::{
+        kept::{catalogue::Catalogue, summary::Summary},
+        ledger::{MAX_SEAL_BYTES, SealedModel},
+    },
 };
 
 /// The most runs in one listing.
@@ -83,6 +87,8 @@ pub(super) struct Manifest {
     pub(super) provenance: Vec<Span>,
     /// The quick model of a tuning. It counts only if the spec does not name it.
     pub(super) quick: Option<BlobRef>,
+    /// The file of its seal; `None` if an earlier version stored the run.
+    pub(super) seal: Option<BlobRef>,
 }
 
 /// The model of a finished run, on a helper.
@@ -107,7 +113,8 @@ impl Offer {
             && manifest.checkpoints.iter().all(|end| {
                 end.step == plan.steps && end.blob.size <= plan.most_bytes.min(MAX_BLOB)
             })
-            && manifest.quick.is_none_or(|quick| quick.size <= MAX_FIT_BYTES);
+            && manifest.quick.is_none_or(|quick| quick.size <= MAX_FIT_BYTES)
+            && manifest.seal.is_none_or(|seal| seal.size <= MAX_SEAL_BYTES);
         is_valid.then_some(Self { spec, manifest, holder: String::new() })
     }
 
@@ -139,7 +146,11 @@ impl Offer {
         which: Which,
         sink: &mut dyn EventSink,
     ) -> Result<Model, JoinError> {
-        self.assemble(env, &self.download(env, net, sink).await?, which)
+        let seal = self.fetch_seal(env, net, sink).await?;
+        let model = self.assemble(env, &self.download(env, net, sink).await?, which)?;
+        let checks = seal.map(|seal| Checks::of(&seal, &self.spec.run_plan()));
+        checks.map_or(Sealing::Absent, Sealing::Sealed).tell(sink);
+        Ok(model)
     }
 
     /// Fetches the model as checkpoints, for a store. `net` must have no run.
@@ -148,10 +159,34 @@ impl Offer {
         env: &Env,
         net: &Handle,
         sink: &mut dyn EventSink,
-    ) -> Result<Vec<(Checkpoint, Bytes)>, JoinError> {
+    ) -> Result<Fetched, JoinError> {
+        let ledger = self.fetch_seal(env, net, sink).await?.map(|seal| seal.ledger);
         let blobs = self.download(env, net, sink).await?;
         self.assemble(env, &blobs, Which::Best)?;
-        Ok(self.manifest.checkpoints.iter().copied().zip(blobs).collect())
+        Ok(Fetched {
+            checkpoints: self.manifest.checkpoints.iter().copied().zip(blobs).collect(),
+            ledger,
+        })
+    }
+
+    async fn fetch_seal(
+        &self,
+        env: &Env,
+        net: &Handle,
+        sink: &mut dyn EventSink,
+    ) -> Result<Option<Seal>, JoinError> {
+        let Some(blob) = self.manifest.seal else { return Ok(None) };
+        let visit = Visit::to_archives(net.clone());
+        let file = download_model(env, &visit, blob, Patience::WhileOffered, sink).await?;
+        let ends = Vec::from_iter(self.blobs().map(|blob| blob.hash));
+        let seal = SealedModel::from_bytes(&file).map(|sealed| sealed.seal);
+        match seal.filter(|seal| seal.holds(&self.spec.run_plan(), &ends, &ReceiptKey::default())) {
+            Some(seal) => Ok(Some(seal)),
+            None => Err(JoinError::Peer(format!(
+                "the seal that {} has of this model does not hold; export on another machine of the run",
+                self.holder
+            ))),
+        }
     }
 
     async fn download(

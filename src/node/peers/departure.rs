@@ -17,6 +17,7 @@ use ffp2p_proto::{
 
 use crate::{
     events::progress::Prepared, node::sharing::Demand, spec::Spec, store::kept::summary::Summary,
+    store::ledger::SealedModel,
 };
 
 /// How long a node counts as new: enough to find its peers, and too short to lose much work.
@@ -54,6 +55,7 @@ pub(crate) struct Dismissal {
 pub(crate) struct Finished {
     pub(crate) checkpoints: Vec<(Checkpoint, Bytes)>,
     pub(crate) provenance: Vec<Span>,
+    pub(crate) seal: SealedModel,
     /// The run's summary, which has only the accuracy.
     pub(crate) summary: Summary,
 }

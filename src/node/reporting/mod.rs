@@ -16,12 +16,14 @@ use std::{
 
 use ffp2p_net::{Contribution, Link, Traffic};
 use ffp2p_proto::{
-    Audits, Checkpoint, Hash, Lease, NodeId, Notice, Pace, Role, RunPlan, ShardId, Snapshot, Task,
+    Audits, Checkpoint, Hash, Lease, NodeId, Notice, Pace, Role, RunPlan, Seal, ShardId, Snapshot,
+    Task,
 };
 use tokio::time::Instant;
 
 use super::sharing::Fetched;
 use crate::{
+    events::checks::Checks,
     events::{
         Event, EventSink, Former, LinkTraffic, MachinePace, Note, NoteKind, StepRate, Stopped,
         ready,
@@ -39,6 +41,9 @@ pub(crate) use effort::time_shares;
 pub(crate) use names::Names;
 
 const MAX_PACES: usize = 64;
+
+const FAULTY_HERE: &str = "this machine computes wrongly, so its work is done again and it gets no more. Test its memory (memtest86+), \
+    undo any overclocking and check its cooling; then start ffp2p again";
 
 pub(super) struct Reporter {
     sink: Box<dyn EventSink>,
@@ -63,8 +68,6 @@ pub(super) struct Reporter {
     chapters: Vec<u64>,
     /// The counts of each node as last reported.
     audits: BTreeMap<NodeId, Audits>,
-    /// Whether another worker has ever joined.
-    had_peers: bool,
     paused: BTreeSet<NodeId>,
     /// Progress is no longer reported once this is set.
     is_complete: bool,
@@ -93,7 +96,6 @@ impl Reporter {
             own_steps: zeros.clone(),
             chapters: zeros,
             audits: BTreeMap::new(),
-            had_peers: false,
             last_pace: None,
             paused: BTreeSet::new(),
             is_complete: false,
@@ -226,7 +228,8 @@ impl Reporter {
         self.audits(snapshot);
         let steps_per_second = self.rate.report(&shards);
         let all = (self.spec.network.steps * shards.len() as u64).max(1);
-        let permille = (shards.iter().sum::<u64>() * 1000 / all).min(1000) as u16;
+        // A newcomer to a complete run fetches no data, and so could not help with open checks.
+        let permille = (shards.iter().sum::<u64>() * 1000 / all).min(999) as u16;
 
         let owners = snapshot.shards.iter().map(|shard| match shard.owner {
             Some((owner, _)) => (owner.to_string(), self.names.of(owner)),
@@ -382,33 +385,17 @@ impl Reporter {
         }
     }
 
-    /// Reports whether the last chapter was verified, unless this node was always alone.
-    pub(super) fn final_check(&mut self, snapshot: &Snapshot) {
+    /// Reports what the model's seal says.
+    pub(super) fn sealed(&mut self, snapshot: &Snapshot, seal: &Seal) {
         self.audits(snapshot);
-        if !std::mem::take(&mut self.had_peers) {
-            return;
-        }
-
-        // Every node with peers ends with this event, although those of one `up` may have checked nothing.
+        // Every node ends with this event, even if the checks fell to others.
         if let Some(own) = snapshot.peers.first()
             && own.audits == Audits::default()
         {
             let peer = own.id.to_string();
             self.sink.on_event(&Event::Audits { peer, checked: 0, unchecked: 0, probed: 0 });
         }
-
-        let message = if snapshot.peers.first().is_some_and(|own| own.audits.last) {
-            "the last chapter was checked here by training it again"
-        } else if self.plan.is_private() {
-            return self.note(
-                "the model was not checked: no machine can repeat training on another's data",
-            );
-        } else if snapshot.peers.iter().any(|peer| peer.audits.last) {
-            "another node reports that it checked the last chapter"
-        } else {
-            "the last chapter was not checked here; `ffp2p verify FILE` checks the whole model"
-        };
-        self.sink.on_note(NoteKind::Routine, message);
+        self.sink.on_note(NoteKind::Routine, &format!("sealed: {}", Checks::of(seal, &self.plan)));
     }
 
     /// Reports a notice from the state machine. The shell handles completion.
@@ -420,7 +407,6 @@ impl Reporter {
             | Notice::Complete(_) => return,
             Notice::PeerJoined { peer, .. } => {
                 self.network.on_arrival();
-                self.had_peers = true;
                 self.effort.is_shared = true;
                 self.takeovers.joined(peer);
                 if !self.names.came(peer) {
@@ -439,39 +425,26 @@ impl Reporter {
             Notice::Owner(lease) => self.owner_event(lease),
             Notice::Chapter(checkpoint) => self.chapter_event(checkpoint),
             Notice::Score(score) => eval_event(&self.spec, &score),
-            Notice::Corrected { chapter, against } => return self.corrected(chapter, against),
-            Notice::Uncorrected { chapter } => {
+            Notice::Discarded { chapter } => {
+                self.is_complete = false;
                 return self.note(format!(
-                    "chapter {chapter} failed an audit, and the run cannot be repaired: take \
-                     the faulty machine out with `ffp2p room remove`, and start the run again"
+                    "a result was wrong, so the run is trained again from chapter {chapter} on"
                 ));
             }
-            Notice::Accused { by, chapter } => {
-                return self.note_about(
-                    by,
-                    &format!(
-                        "has computed chapter {chapter}, which this machine trained, with another result, and ignores \
-                         this one from now on. Perhaps this machine's memory or processor makes mistakes (overclocked?), or \
-                         this is another version of the program"
-                    ),
-                );
+            Notice::Faulty(peer) if self.names.is_own(peer) => return self.note(FAULTY_HERE),
+            Notice::Faulty(peer) => {
+                return self.note_about(peer, "computes wrongly, and gets no more work; its owner should test its memory and its processor");
+            }
+            Notice::Undecided { chapter } => {
+                return self.note(format!(
+                    "two machines keep getting different results for chapter {chapter}, so the model gets no seal; let a third machine join, which decides"
+                ));
             }
             Notice::Blame { peer, reason } => {
                 return self.note_about(peer, &format!("sent {reason}; ignored"));
             }
         };
         self.sink.on_event(&event);
-    }
-
-    /// Reports a chapter that failed its audit.
-    fn corrected(&mut self, chapter: u64, against: Option<NodeId>) {
-        self.is_complete = false;
-        let whose = against.map_or("its origin is unknown".to_owned(), |peer| {
-            format!("it is the work of {}", self.names.of(peer))
-        });
-        self.note(format!(
-            "chapter {chapter} failed an audit ({whose}); the run continues from the correct result"
-        ));
     }
 
     fn owner_event(&mut self, lease: Lease) -> Event {

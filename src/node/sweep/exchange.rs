@@ -172,9 +172,8 @@ impl Exchange {
 
         self.net.post(serde_json::json!(bulletin).to_string().into());
         if bulletin.is_news_after(&self.posted) {
-            // Members have no use for batches, so an empty list of them serves as the nudge.
             for peer in self.peers.keys() {
-                self.net.send(*peer, Message::Announce(Vec::new()));
+                self.net.send(*peer, Message::Posted);
             }
         }
         self.posted = bulletin;

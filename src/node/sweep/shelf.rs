@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::{outcome::Curve, plan::Plan};
+use crate::store::ledger::lacks_seal;
 use crate::{
     cache::{
         files::SHORT_HASH,
@@ -237,6 +238,10 @@ impl Shelf {
         let _writing = self.writing.lock();
         let sets = Disk::stores(&folder).into_iter().map(|store| {
             let mut listed = Disk::listed(&store, spec).unwrap_or_default();
+            let of_run = run_folder(&store, &spec.run_id().to_string());
+            if lacks_seal(&of_run, listed.iter().map(|(checkpoint, _)| checkpoint)) {
+                listed.clear();
+            }
             let all = Parcel {
                 checkpoints: listed.iter().map(|(it, _)| *it).collect(),
                 ..Parcel::default()

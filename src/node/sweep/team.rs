@@ -6,6 +6,7 @@ use std::{ops::ControlFlow, sync::Arc};
 
 use ffp2p_net::Config;
 use ffp2p_proto::{
+    Checkpoint,
     phases::Standing,
     sweep::{Course, DONE},
 };
@@ -25,7 +26,7 @@ use crate::{
     events::Event,
     model::main_score,
     node::{
-        Control, Departure, Dismissal, JoinError, Launch, Node, NodeError, Settings,
+        Control, Departure, Dismissal, Fetched, JoinError, Launch, Node, NodeError, Settings,
         description::aim,
     },
     spec::Run,
@@ -55,8 +56,8 @@ pub(super) fn train(
             of_sink.lock().push(epoch, value);
         }
     };
-    let launch =
-        Launch { fetched: start.map(Set::checkpoints).unwrap_or_default(), ..run.clone().into() };
+    let checkpoints = start.map(Set::checkpoints).unwrap_or_default();
+    let launch = Launch { fetched: Fetched { checkpoints, ledger: None }, ..run.clone().into() };
     let settings = Settings {
         threads: shared.options.threads,
         nice: shared.options.nice,
@@ -105,7 +106,10 @@ pub(super) fn train(
     match ended.ok_or(Stop::Yielded)? {
         Ok(ControlFlow::Continue(Departure::Recalled(Some(finished)))) => {
             origin.curve = curve.lock().clone();
-            Ok(Set::new(finished.checkpoints, &origin))
+            // A set travels without the ledger to which a basis refers.
+            let ends = finished.checkpoints.into_iter();
+            let ends = ends.map(|(end, bytes)| (Checkpoint { basis: 0, ..end }, bytes));
+            Ok(Set::new(ends.collect(), &origin))
         }
         Ok(_) => Err(Stop::Yielded),
         Err(NodeError::Diverged(diverged)) => Err(Stop::Diverged(diverged)),

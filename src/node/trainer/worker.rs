@@ -19,6 +19,7 @@ use tokio::sync::mpsc;
 use super::{
     commands::{Blob, BranchEnd, Command, Merged, Reply},
     compute_gate::ComputeGate,
+    fault::InjectedFault,
     input_cache::{InputCache, StepInputs, UnreadableError},
     loaded_shard::{Loaded, State, hashed, is_last_use},
     speed::Speed,
@@ -82,6 +83,7 @@ pub(super) struct Worker<'a> {
     speed: Speed,
     created: Instant,
     salt: u64,
+    injected: Option<InjectedFault>,
 }
 
 impl Drop for Worker<'_> {
@@ -108,6 +110,7 @@ impl<'a> Worker<'a> {
             shards,
             cache,
             salt,
+            injected: InjectedFault::of_process(),
             whole: None,
             speed: Speed::default(),
             created: Instant::now(),
@@ -353,6 +356,9 @@ impl<'a> Worker<'a> {
                 let fault = if checkpoint { state.fault() } else { None };
                 if let Some(fault) = report.fault.or(fault).or(self.schedule.fault()) {
                     return Err(StepError::Fault(fault));
+                }
+                if let Some(injected) = self.injected.as_mut().filter(|_| checkpoint) {
+                    injected.spoil(state);
                 }
                 loaded.add(report.loss);
                 Some(outputs)

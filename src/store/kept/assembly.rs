@@ -5,14 +5,20 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ffp2p_proto::{Checkpoint, NodeId, ShardId, Span};
+use ffp2p_net::ReceiptKey;
+use ffp2p_proto::{Checkpoint, Hash, NodeId, ShardId, Span};
 
 use super::{KeptError, choice::choose_run};
 use crate::{
     env::Env,
+    events::checks::{Checks, Sealing},
     model::{Model, ModelError, Which},
     spec::{Spec, checkpoint::NO_NODE},
-    store::{Disk, StoreError, quick_model, read_blob},
+    store::{
+        Disk, StoreError,
+        ledger::{SealedModel, has_ledger, read_ledger},
+        quick_model, read_blob, run_folder,
+    },
 };
 
 /// The requested run, or the only one, and its stores. `dir` is a store, or a folder of stores as written by
@@ -34,6 +40,23 @@ pub(crate) fn run_in_store(
 /// Tries at a store whose training replaces the checkpoints while they are read.
 const MAX_TRIES: usize = 20;
 
+pub(crate) const UNSEALED: &str = "the run is trained, but not all its checks are done; the command that started it finishes them, and --now exports the model unchecked";
+
+/// The first seal in these stores that holds, unless a later verdict has discarded its work.
+pub(crate) fn stored_seal(spec: &Spec, stores: &[PathBuf]) -> Option<SealedModel> {
+    let id = spec.run_id().to_string();
+    let folders = Vec::from_iter(stores.iter().map(|store| run_folder(store, &id)));
+    let ledgers = Vec::from_iter(folders.iter().filter_map(|folder| read_ledger(folder).ok()?));
+    folders.iter().filter_map(|folder| SealedModel::read(folder)).find(
+        |SealedModel { seal, .. }| {
+            ledgers
+                .iter()
+                .all(|ledger| ledger.tally.discards.is_subset(&seal.ledger.tally.discards))
+                && seal.holds(&spec.run_plan(), &seal.ends, &ReceiptKey::default())
+        },
+    )
+}
+
 /// Assembles the final model, or with `now` the latest complete step. One replica of each shard is read.
 pub(crate) fn assemble(
     env: &Env,
@@ -41,13 +64,13 @@ pub(crate) fn assemble(
     stores: &[PathBuf],
     now: bool,
     which: Which,
-) -> Result<Model, KeptError> {
+) -> Result<(Model, Sealing), KeptError> {
     for store in stores {
         quick_model::restore(env, store, spec);
     }
     let has_quick = spec.baseline().is_some();
     if has_quick && which == Which::Quick {
-        return Ok(Model::baseline_of(env, spec)?);
+        return Ok((Model::baseline_of(env, spec)?, Sealing::Unknown));
     }
 
     let mut found = assemble_once(env, spec, stores, now, which);
@@ -56,7 +79,7 @@ pub(crate) fn assemble(
             break;
         }
         found = if has_quick && which == Which::Best {
-            Ok(Model::baseline_of(env, spec)?)
+            Ok((Model::baseline_of(env, spec)?, Sealing::Unknown))
         } else {
             assemble_once(env, spec, stores, now, which)
         };
@@ -70,15 +93,27 @@ fn assemble_once(
     stores: &[PathBuf],
     now: bool,
     which: Which,
-) -> Result<Model, KeptError> {
+) -> Result<(Model, Sealing), KeptError> {
     let plan = spec.run_plan();
+    let seal = stored_seal(spec, stores).map(|sealed| sealed.seal);
+    let sealed: &[Hash] = seal.as_ref().map_or(&[], |seal| &seal.ends);
+    let mut is_pending = false;
     let mut copies = BTreeMap::<_, Vec<_>>::new();
     for store in stores {
-        let listed = match Disk::listed(store, spec) {
-            Err(StoreError::InUse(_)) if now => Disk::listed_while_in_use(store, spec),
-            listed => listed?,
+        let (listed, knows_makers) = match Disk::listed(store, spec) {
+            Err(StoreError::InUse(_)) if now => (Disk::listed_while_in_use(store, spec), false),
+            listed => (listed?, true),
         };
+        let needs_seal = has_ledger(&run_folder(store, &spec.run_id().to_string()));
         for (checkpoint, blobs) in listed {
+            let is_unsealed = needs_seal
+                && checkpoint.step == plan.steps
+                && (checkpoint.by != NO_NODE || !knows_makers)
+                && !sealed.contains(&checkpoint.blob.hash);
+            is_pending |= is_unsealed;
+            if is_unsealed && (seal.is_some() || !now) {
+                continue;
+            }
             copies
                 .entry((checkpoint.step, checkpoint.shard))
                 .or_default()
@@ -98,6 +133,9 @@ fn assemble_once(
         Some((step, shards.collect::<Option<BTreeMap<_, _>>>()?))
     });
     let (step, mut blobs) = complete.unwrap_or((spec.network.steps, BTreeMap::new()));
+    if is_pending && !now && (step < plan.steps || blobs.is_empty()) {
+        return Err(KeptError::Unfinished(UNSEALED.to_owned()));
+    }
     if step < spec.network.steps && !now {
         return Err(KeptError::Unfinished(unfinished_message(&[step], spec.network.steps)));
     }
@@ -115,9 +153,15 @@ fn assemble_once(
         .collect();
 
     // If no step is complete, the error must name the shard that is really missing.
-    Ok(Model::assemble(env, spec, step, provenance, which, |shard| {
+    let model = Model::assemble(env, spec, step, provenance, which, |shard| {
         blobs.remove(&shard).or_else(|| read_shard(shard, step))
-    })?)
+    })?;
+    let sealing = match seal {
+        Some(seal) if step == plan.steps => Sealing::Sealed(Checks::of(&seal, &plan)),
+        _ if step < plan.steps || (is_pending && now) => Sealing::Pending,
+        _ => Sealing::Absent,
+    };
+    Ok((model, sealing))
 }
 
 /// `done` has the steps of each shard.

@@ -46,9 +46,10 @@ const MIN_CHAPTERS: u64 = 6;
 /// Sets the default number of chapters: a few seconds of simulation.
 const EVENT_BUDGET: f64 = 2e5;
 
-/// The steady speed is measured between these percentages of the simulated work.
+/// The steady speed is measured between these percentages of the simulated work: after the checks of the first results,
+/// and before those of the last.
 const STEADY_FROM: usize = 50;
-const STEADY_UNTIL: usize = 90;
+const STEADY_UNTIL: usize = 75;
 
 /// A run that takes this many times as long as its slowest machine alone has stalled.
 const STALL_FACTOR: f64 = 20.0;

@@ -18,7 +18,8 @@ fn simulation(placement: Placement, link: &str) -> Simulation {
 fn four_equal_machines_on_a_lan_are_nearly_four_times_as_fast() {
     let simulation = simulation(Placement::AllLayers, "lan");
     let found = simulation.predict(4).unwrap();
-    assert!((3.5..=4.0).contains(&found.speed_up()), "{found:?}");
+    // The eight checks of first and last results take 1.5 % of so short a run.
+    assert!((3.5 * 0.98..=4.0).contains(&found.speed_up()), "{found:?}");
     assert_eq!((found.busy, found.chapters), (4, 40));
     assert_eq!(simulation.predict(4), Ok(found));
     let alone = simulation.predict(1).unwrap();
@@ -76,7 +77,8 @@ fn scoring_hardly_slows_a_run_down() {
         (simulation.spec.chapter_steps, simulation.gflops) = (80, vec![15.0]);
         simulation.costs = CostModel::default_for(&simulation.spec.network, true);
         (simulation.train_samples, simulation.test_samples) = (60_000, scored);
-        simulation.chapters = Some(6);
+        // All of them, because the checks distort an extrapolation from a few.
+        simulation.chapters = Some(18);
         simulation.predict(4).unwrap().speed_up()
     };
     let with = speed_up(2_000);

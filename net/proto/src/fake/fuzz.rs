@@ -4,7 +4,7 @@ use super::messages::Bytes;
 use super::shell::{done, reads_of, undone};
 use crate::{
     Config, Hash, Input, LayerPlan, Merge, NodeId, Notice, Output, Placement, Recomputed, Role,
-    RunPlan, Score, State, Time,
+    RunPlan, Score, ShardId, State, Time,
 };
 
 /// Wake-ups at one moment that count as a busy loop.
@@ -44,9 +44,11 @@ fn answer(output: Output, bytes: &mut Bytes<'_>) -> Option<Input> {
         assert!(message.is_bounded(), "others refuse this: {message:?}");
     } else if let Output::Notify(Notice::Complete(_)) = output {
         return Some(Input::Assembled);
-    } else if let Output::Audit { chapter, .. } | Output::Probe { chapter, .. } = output {
-        let made = Recomputed { ends: bytes.list(Bytes::blob), changes: Vec::new() };
-        return Some(Input::Audited { chapter, made: (!fails).then_some(made) });
+    } else if let Output::Check { number, .. } = output {
+        let results =
+            bytes.list(|bytes| (ShardId((bytes.byte() % 3).into()), None, bytes.blob().hash));
+        let made = Recomputed { results, knows_answer: bytes.byte() != 1 };
+        return Some(Input::Checked { number, made: (!fails).then_some(made) });
     }
     let mut answer =
         if fails { undone(&output, reads_of(&output).first().copied()) } else { done(&output) };

@@ -3,8 +3,9 @@
 //! Rule: the corpus in `tests/fuzz/decisions.txt` depends on the order in which bytes are read.
 
 use crate::{
-    Batch, BatchRun, BlobRef, Change, Checkpoint, Correction, Hash, Heartbeat, Kept, Lease,
-    Message, NodeId, Role, Score, ShardId, Span, Task, Term,
+    Account, Batch, BatchRun, BlobRef, Cause, Change, Checkpoint, Claim, Comparison, Depth,
+    Discard, Hash, Heartbeat, Kept, Lease, Message, NodeId, Outcome, OwnWork, Page, Piece, Receipt,
+    Role, Scope, Score, ShardId, SideWork, Span, Tally, Task, Term,
 };
 
 /// The unread bytes; zeros follow them.
@@ -112,7 +113,7 @@ impl Bytes<'_> {
             changes: self.list(Self::change),
             batches: self.list(Self::batches),
             scores: self.list(Self::score),
-            evaluating: self.number(),
+            side_work: SideWork { piece: Some(Piece::Score(self.number())), is_long: false },
             kept: Kept {
                 batches: self.number(),
                 checkpoints: self.number(),
@@ -122,6 +123,59 @@ impl Bytes<'_> {
             avoids: self.list(Self::peer),
             ..Heartbeat::default()
         }
+    }
+
+    fn scope(&mut self) -> Scope {
+        let depths = [Depth::KnownAnswer, Depth::FirstLayer, Depth::AllLayers];
+        Scope {
+            chapter: self.number() % 5,
+            since: self.number() % 3,
+            depth: depths[usize::from(self.byte() % 3)],
+            branch: self.bit().then(|| self.short() % 3),
+        }
+    }
+
+    /// A receipt that is signed for the run whose id is zero.
+    fn receipt(&mut self) -> Receipt {
+        let Change { shard, branch, by, from, blob, .. } = self.change();
+        let claim = Claim { shard, branch, by, from, hash: blob.hash };
+        let comparison =
+            Comparison { claim, found: self.blob().hash, starts: 0, is_direct: self.bit() };
+        let outcomes =
+            [Outcome::Equal, Outcome::Confirmed, Outcome::Different, Outcome::WrongAnswer];
+        let mut receipt = Receipt {
+            checker: self.peer(),
+            machine: self.peer().0,
+            number: (self.byte() % 2).into(),
+            scope: self.scope(),
+            basis: 0,
+            outcome: outcomes[usize::from(self.byte() % 4)],
+            comparison: self.bit().then_some(comparison),
+            own_work: OwnWork::Absent,
+            signature: Vec::new(),
+        };
+        receipt.signature = receipt.statement(Hash([0; 32])).0.to_vec();
+        receipt
+    }
+
+    fn page(&mut self) -> Page {
+        let discards = self
+            .list(|bytes| Discard { chapter: bytes.number(), cause: Cause::Machine(bytes.peer()) });
+        let tally = Tally {
+            accounts: self.list(|bytes| Account {
+                machine: bytes.peer(),
+                first: bytes.scope(),
+                last: bytes.scope(),
+            }),
+            covered: self.list(|bytes| bytes.number() % 5 * 6),
+            inherited: self.number() % 2 * 6,
+            rates: self
+                .list(|bytes| (u64::from(bytes.byte() % 101), bytes.number()))
+                .into_iter()
+                .collect(),
+            discards: discards.into_iter().collect(),
+        };
+        Page { tally, receipts: self.list(Self::receipt) }
     }
 
     pub(crate) fn message(&mut self) -> Message {
@@ -140,23 +194,26 @@ impl Bytes<'_> {
                 from: self.number(),
                 until: self.number(),
             },
-            9 => Message::Announce(self.list(|bytes| Batch {
-                shard: bytes.shard(),
-                step: bytes.number(),
-                blob: bytes.blob(),
-            })),
+            9 => Message::Announce {
+                basis: 0,
+                batches: self.list(|bytes| Batch {
+                    shard: bytes.shard(),
+                    step: bytes.number(),
+                    blob: bytes.blob(),
+                }),
+            },
             10 => Message::Provenance(self.list(|bytes| Span {
                 shard: bytes.shard(),
                 first: bytes.number(),
                 last: bytes.number(),
                 by: bytes.peer(),
             })),
-            _ => Message::Corrected(Correction {
-                chapter: self.number(),
-                starts: self.list(Self::checkpoint),
-                ends: self.list(Self::checkpoint),
-                against: self.bit().then(|| self.peer()),
-            }),
+            _ => match self.byte() % 4 {
+                0 => Message::Receipt(Box::new(self.receipt())),
+                1 => Message::Ledger { page: Box::new(self.page()), digest: self.number() },
+                2 => Message::LedgerWanted(self.list(|bytes| (bytes.peer(), bytes.byte().into()))),
+                _ => Message::Call(self.list(Self::peer)),
+            },
         }
     }
 }

@@ -58,6 +58,10 @@ pub(crate) fn done(job: &Output) -> Option<Input> {
             let mean = blob("mean", shard, step);
             Input::Merged { shard, step, outcome: Merge::Made { checkpoint, mean } }
         }
+        Output::Check { number, .. } => {
+            let made = crate::Recomputed { results: Vec::new(), knows_answer: true };
+            Input::Checked { number, made: Some(made) }
+        }
         Output::Fetch { blob, .. } => Input::Fetched { hash: blob.hash },
         Output::Evaluate { epoch, .. } => {
             Input::Evaluated(Score { epoch, samples: 10, softmax_correct: 7, other_correct: 8 })

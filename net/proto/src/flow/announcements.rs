@@ -45,7 +45,7 @@ impl Announcer {
         }
 
         for (reader, batches) in told {
-            announce(reader, &batches, out);
+            announce(reader, &batches, known, out);
         }
     }
 
@@ -62,6 +62,7 @@ impl Announcer {
         from: NodeId,
         shards: &BTreeSet<ShardId>,
         steps: &Range<u64>,
+        known: &Known,
         out: &mut Outbox,
     ) {
         let held = shards
@@ -69,7 +70,14 @@ impl Announcer {
             .flat_map(|&shard| self.batches.of(shard, steps.clone()).take(MAX_BATCHES_PER_MESSAGE));
         let mut batches: Vec<Batch> = held.collect();
         batches.sort_by_key(|batch| batch.step);
-        announce(from, &batches, out);
+        announce(from, &batches, known, out);
+    }
+
+    /// Drops all batches, because the work that made them was discarded.
+    pub(crate) fn roll_back(&mut self, out: &mut Outbox) {
+        self.changed = true;
+        self.unannounced.clear();
+        self.batches.clear(out);
     }
 
     pub(crate) fn lost(&mut self, hash: Hash, out: &mut Outbox) {
@@ -96,9 +104,9 @@ fn makes_sibling(batch: &Batch, known: &Known) -> bool {
     jobs.any(|job| known.own().jobs.in_trainer.contains(&(job.load, batch.step)))
 }
 
-fn announce(to: NodeId, batches: &[Batch], out: &mut Outbox) {
+fn announce(to: NodeId, batches: &[Batch], known: &Known, out: &mut Outbox) {
     for batches in batches.chunks(MAX_BATCHES_PER_MESSAGE) {
-        out.send(to, Message::Announce(batches.to_vec()));
+        out.send(to, Message::Announce { basis: known.basis(), batches: batches.to_vec() });
     }
 }
 
@@ -145,7 +153,7 @@ mod tests {
     }
 
     fn cells(message: &Message) -> Vec<(u16, u64)> {
-        let Message::Announce(batches) = message else { return Vec::new() };
+        let Message::Announce { batches, .. } = message else { return Vec::new() };
         batches.iter().map(|batch| (batch.shard.0, batch.step)).collect()
     }
 
@@ -181,7 +189,7 @@ mod tests {
         let first = [(A, vec![(0, 0), (1, 0)])];
         assert_eq!(announced(&mut scene), first, "step 1 is half a window away");
         let shards = BTreeSet::from([ShardId(0), ShardId(1)]);
-        announcer.answer(A, &shards, &(1..3), &mut scene.out);
+        announcer.answer(A, &shards, &(1..3), &scene.known, &mut scene.out);
         assert_eq!(announced(&mut scene), [(A, vec![(0, 1), (1, 1)])]);
     }
 
@@ -191,14 +199,14 @@ mod tests {
         let all = (0..100).flat_map(|step| [(0, step), (1, step)]);
         make(&mut announcer, &mut scene, &all.collect::<Vec<_>>());
         let shards = BTreeSet::from([ShardId(0), ShardId(1)]);
-        announcer.answer(A, &shards, &(10..200), &mut scene.out);
+        announcer.answer(A, &shards, &(10..200), &scene.known, &mut scene.out);
         let answers = announced(&mut scene);
         assert_eq!(answers.iter().map(|(_, batches)| batches.len()).collect::<Vec<_>>(), [64, 64]);
         assert_eq!(answers[0].1[..3], [(0, 10), (1, 10), (0, 11)]);
         assert_eq!(answers[1].1.last(), Some(&(1, 73)), "the rest is asked for later");
         let backwards = Range { start: 150, end: 20 };
-        announcer.answer(A, &shards, &backwards, &mut scene.out);
-        announcer.answer(A, &BTreeSet::new(), &(0..200), &mut scene.out);
+        announcer.answer(A, &shards, &backwards, &scene.known, &mut scene.out);
+        announcer.answer(A, &BTreeSet::new(), &(0..200), &scene.known, &mut scene.out);
         assert_eq!(announced(&mut scene), []);
     }
 
@@ -222,7 +230,7 @@ mod tests {
         assert_eq!(scene.outputs(), [Output::Drop(batch_blob(0, 0).hash)]);
         in_trainer(&mut scene, &[], 0);
         announcer.settle(&scene.known, &mut scene.out);
-        announcer.answer(A, &BTreeSet::from([ShardId(0)]), &(0..9), &mut scene.out);
+        announcer.answer(A, &BTreeSet::from([ShardId(0)]), &(0..9), &scene.known, &mut scene.out);
         assert_eq!(announced(&mut scene), []);
     }
 

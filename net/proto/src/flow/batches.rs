@@ -95,6 +95,11 @@ impl Batches {
         self.bytes < before
     }
 
+    pub(super) fn clear(&mut self, out: &mut Outbox) {
+        let made = std::mem::take(self).made.into_values();
+        out.release_all(made.flat_map(BTreeMap::into_values).map(|blob| blob.hash));
+    }
+
     /// The store lost a blob: it is not announced any more.
     pub(super) fn lost(&mut self, hash: Hash, out: &mut Outbox) {
         for batches in self.made.values_mut() {

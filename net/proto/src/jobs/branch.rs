@@ -130,7 +130,7 @@ fn changed(job: &Job, (blob, loss_micro): (BlobRef, u64), known: &Known, out: &m
     let by = known.me();
     let chapter = chapter(task);
     let branch = Some(number(task));
-    let basis = known.corrections().basis(known.plan().chapter_start(chapter + 1));
+    let basis = known.basis_at(known.plan().chapter_start(chapter + 1));
     let from = job.parents();
     out.signal(Signal::MadeChange(Change {
         shard,

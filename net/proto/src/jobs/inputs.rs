@@ -159,6 +159,12 @@ impl Inputs {
         Some(hashes)
     }
 
+    /// The peer that announced each input of `step` first; `None` if it was here already.
+    pub(super) fn senders(&self, step: u64) -> impl Iterator<Item = Option<NodeId>> + '_ {
+        let inputs = self.steps.get(&step).into_iter().flatten().flatten();
+        inputs.map(|input| input.holders.first().copied())
+    }
+
     /// The shards whose batches of `step` were not announced.
     pub(super) fn missing(&self, step: u64) -> Vec<ShardId> {
         let Some(inputs) = self.steps.get(&step) else { return self.from.clone() };

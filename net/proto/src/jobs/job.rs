@@ -2,15 +2,15 @@
 //!
 //! Shards and branches share loading and stepping. They differ in the source of their inputs ([`Work`]).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::inputs::Inputs;
 use super::trainer::InTrainer;
-use crate::audit::parents_digest;
 use crate::known::Known;
 use crate::known::own::{JobStatus, Phase};
 use crate::outbox::{Outbox, Signal};
-use crate::{BlobRef, Checkpoint, Hash, Output, ShardId, Task};
+use crate::seal::{parents_digest, stream_digest};
+use crate::{BlobRef, Checkpoint, Hash, NodeId, Output, ShardId, Task};
 
 #[derive(Clone, Debug)]
 pub(super) struct Job {
@@ -20,6 +20,10 @@ pub(super) struct Job {
     pub(super) work: Work,
     /// The digest of the checkpoints from which it has trained its shards so far.
     parents: u64,
+    /// For a shard, the checkpoint with which its chapter began.
+    start: Option<Hash>,
+    /// For a shard, the peers whose batches it has read in this chapter.
+    pub(super) senders: BTreeSet<NodeId>,
     /// Whether its last load failed, and gets a second try.
     retries_load: bool,
 }
@@ -63,12 +67,23 @@ impl Job {
             emitted: start,
             next_refresh: start,
         };
-        Self { status, table: None, work, parents: 0, retries_load: false }
+        Self {
+            status,
+            table: None,
+            work,
+            parents: 0,
+            start: None,
+            senders: BTreeSet::new(),
+            retries_load: false,
+        }
     }
 
     /// The digest that its results carry.
     pub(super) fn parents(&self) -> u64 {
-        if matches!(self.work, Work::Branch(_)) { self.parents } else { 0 }
+        match self.work {
+            Work::Branch(_) => self.parents,
+            Work::Shard(_) => stream_digest(self.start, self.senders.iter().copied()),
+        }
     }
 
     /// Whether the trainer has its shard, or is about to.
@@ -94,6 +109,8 @@ impl Job {
         let shard = self.status.shard;
         let checkpoint = known.checkpoints().start_hash(shard, at);
         self.parents = parents_digest(self.parents, checkpoint);
+        self.start = checkpoint;
+        self.senders.clear();
         let load = trainer.load(checkpoint, out);
 
         let phase = Phase::Loading((at > 0).then_some(at));
@@ -183,7 +200,7 @@ impl Job {
 
     /// Reports a new checkpoint. Returns false if another peer's wins.
     pub(super) fn made(
-        &self,
+        &mut self,
         step: u64,
         (blob, loss_micro): (BlobRef, u64),
         known: &Known,
@@ -191,9 +208,11 @@ impl Job {
     ) -> bool {
         let shard = self.status.shard;
         let by = known.me();
-        let basis = known.corrections().basis(step + 1);
+        let basis = known.basis_at(step + 1);
         let checkpoint =
             Checkpoint { shard, step: step + 1, blob, by, loss_micro, basis, from: self.parents() };
+        self.start = Some(blob.hash);
+        self.senders.clear();
         if known.gives_way(&checkpoint) {
             out.release(blob.hash);
             return false;

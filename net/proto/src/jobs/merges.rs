@@ -4,8 +4,8 @@
 //! bytes from an earlier checkpoint and the means since.
 //!
 //! With M branches, the owner of branch (chapter + shard) mod M merges. A peer fetches a whole checkpoint only if that
-//! is smaller than the means. A merger repeats the changes of peers that it has not verified, so that all check them. A
-//! peer that rebuilds a known checkpoint says so in its next heartbeat, or at once in a federated run.
+//! is smaller than the means. A peer that rebuilds a known checkpoint says so in its next heartbeat, or at once in a
+//! federated run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,8 @@ use crate::known::Known;
 use crate::outbox::{Outbox, Signal};
 use crate::turn::Turns;
 use crate::{
-    BlobRef, Change, Checkpoint, Hash, Merge, Message, NodeId, Output, Parts, ShardId, Span, Task,
+    BlobRef, Change, Checkpoint, Hash, Merge, Message, NodeId, Output, Parts, Scope, ShardId, Span,
+    Task,
 };
 
 type Cell = (u64, ShardId);
@@ -45,7 +46,7 @@ struct Open {
     /// The means that it applies; empty if branches are merged.
     means: Vec<Hash>,
     credit: Credit,
-    /// Whether a correction has invalidated its inputs.
+    /// Whether its inputs were discarded.
     is_void: bool,
 }
 
@@ -91,9 +92,7 @@ impl Merger {
         };
         let parts = Parts::Branches(changes.iter().map(|change| change.blob.hash).collect());
         let from = known.plan().chapter_start(chapter);
-        if self.begin((chapter, shard), from, parts, credit, known, out) {
-            announce_unverified(changes, known, out);
-        }
+        self.begin((chapter, shard), from, parts, credit, known, out);
     }
 
     /// Rebuilds a checkpoint from the last held one and the means since.
@@ -108,7 +107,7 @@ impl Merger {
         self.begin((chapter, shard), from, parts, credit, known, out);
     }
 
-    /// Asks the trainer for a merge. Returns false if it is done or under way already.
+    /// Asks the trainer for a merge, unless it is done or under way already.
     fn begin(
         &mut self,
         (chapter, shard): Cell,
@@ -117,10 +116,10 @@ impl Merger {
         credit: Credit,
         known: &Known,
         out: &mut Outbox,
-    ) -> bool {
+    ) {
         let step = known.plan().chapter_start(chapter + 1);
         if known.holds(shard, step) || self.open.contains_key(&(chapter, shard)) {
-            return false;
+            return;
         }
 
         let start = known.checkpoints().start_hash(shard, from);
@@ -129,7 +128,6 @@ impl Merger {
         let means = if let Parts::Means(means) = &parts { means.clone() } else { Vec::new() };
         self.open.insert((chapter, shard), Open { reads, from, means, credit, is_void: false });
         out.push(Output::Merge { shard, step, from, start, parts });
-        true
     }
 
     pub(super) fn merged(
@@ -198,14 +196,6 @@ impl Merger {
         inputs.extend(upcoming(known).flat_map(|cell| changes(cell, known)));
         let lacking = inputs.into_iter().filter(|(_, holders)| !holders.contains(&known.me()));
         lacking.filter_map(|(blob, holders)| known.source(blob, holders)).collect()
-    }
-}
-
-/// Announces the merged branches that this peer cannot vouch for, because others take its word for the merge.
-fn announce_unverified(mut merged: Vec<Change>, known: &Known, out: &mut Outbox) {
-    merged.retain(|change| known.is_on_probation(change.by));
-    if known.checks_others() && !merged.is_empty() {
-        out.broadcast(Message::Changes(merged));
     }
 }
 
@@ -295,19 +285,22 @@ fn made(
     let step = known.plan().chapter_start(chapter + 1);
     let Credit { by, loss_micro, ref trainers } = open.credit;
     let accepted = known.checkpoints().at(shard, step).map(|entry| entry.checkpoint);
-    if !open.means.is_empty() && accepted.is_none() && known.audits_enabled() {
+    if !open.means.is_empty() && accepted.is_none() {
         // Nothing vouches for the means.
         return out.release_all([blob.hash, mean.hash]);
     }
     if !open.means.is_empty() && accepted.is_some_and(|accepted| accepted.blob != blob) {
-        // Some mean is false, so the checkpoint is fetched instead.
+        // Either some mean is false, or the merger erred. A check shows which, and the checkpoint is fetched meanwhile.
+        if !known.plan().is_private() {
+            out.signal(Signal::Recompute(Scope::of(chapter, shard, None, known.plan())));
+        }
         for mean in &open.means {
             out.signal(Signal::FalseChange(*mean));
         }
         return out.release_all([blob.hash, mean.hash]);
     }
 
-    let basis = known.corrections().basis(step);
+    let basis = known.basis_at(step);
     let mean = Change { shard, chapter, branch: None, blob: mean, by, loss_micro, basis, from: 0 };
     let accepted = accepted.filter(|accepted| accepted.blob == blob);
     let checkpoint =

@@ -354,11 +354,19 @@ impl Jobs {
         }
     }
 
-    /// Restarts the work on `chapter` and later chapters.
-    pub(crate) fn roll_back(&mut self, chapter: u64, out: &mut Outbox) {
-        let later = self.jobs.keys().copied().filter(|task| branch::chapter(*task) >= chapter);
-        for task in later.collect::<Vec<Task>>() {
-            self.close(task, out);
+    /// Restarts the work on `chapter` and later chapters, and all shards.
+    pub(crate) fn roll_back(&mut self, chapter: u64, known: &Known, out: &mut Outbox) {
+        for task in Vec::from_iter(self.jobs.keys().copied()) {
+            if task.in_chapter().is_some_and(|at| at >= chapter) {
+                self.close(task, out);
+            } else if task.shard().is_some()
+                && let Some(job) = self.jobs.remove(&task)
+            {
+                shard::close(job, out);
+            }
+        }
+        for &lease in known.leases().of(known.me()) {
+            self.on_lease(lease, known, out);
         }
         self.merger.roll_back(chapter);
     }

@@ -100,7 +100,9 @@ fn can_train(job: &Job, inputs: &Inputs, known: &Known) -> bool {
     let room = known.has_room(shard, next) && (refreshed || known.has_room_to_keep(shard, next));
     // A shard that is about to move, or whose owner is paused, stops between chapters.
     let waits = known.own().paused || known.own().moves.contains(&(shard, next));
-    fed && room && !(begins && waits)
+    let waits_for_checks =
+        begins && plan.layer(shard) == 0 && known.ledger().holds_back(plan.chapter_of(next));
+    fed && room && !(begins && waits) && !waits_for_checks
 }
 
 /// Whether a job has finished a chapter and can refresh its next step.
@@ -124,6 +126,9 @@ pub(super) fn trained(
 ) -> bool {
     job.status.done = step + 1;
     let shard = job.status.shard;
+    if let Work::Shard(inputs) = &job.work {
+        job.senders.extend(inputs.senders(step).map(|sender| sender.unwrap_or(known.me())));
+    }
     if let Some(blob) = batch {
         out.signal(Signal::MadeBatch(Batch { shard, step, blob }));
     }

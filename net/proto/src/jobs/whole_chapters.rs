@@ -1,16 +1,16 @@
 //! A peer that trains very short chapters alone hands each to its trainer as a whole.
 //!
 //! Encoding, announcing and merging every branch would take a third of its time. Others see a lease on all branches, and then
-//! checkpoints that name their parents. They verify and audit those like any result.
+//! checkpoints that name their parents. They check those like any result.
 //!
 //! Federated runs never hand over whole chapters.
 
-use crate::audit::parents_digest;
 use crate::known::Known;
 use crate::outbox::{Outbox, Signal};
 use crate::placement::branch_claims::lease;
 
 use crate::placement::team::trains_alone;
+use crate::seal::parents_digest;
 use crate::{BlobRef, Checkpoint, Hash, Message};
 
 /// A chapter for the trainer. The shell answers with [`State::on_whole_chapter`](crate::State::on_whole_chapter).
@@ -31,7 +31,7 @@ impl WholeChapter {
 #[derive(Debug, Default)]
 pub(crate) struct WholeChapters {
     is_enabled: bool,
-    /// The chapter in the trainer, with the digest of the corrections when it began.
+    /// The chapter in the trainer, with the basis when it began.
     under_way: Option<(WholeChapter, u64)>,
     is_taken: bool,
 }
@@ -59,7 +59,7 @@ impl WholeChapters {
             .leases()
             .iter()
             .any(|lease| lease.owner != known.me() && known.is_taken(lease.task));
-        if others_train || !trains_alone(known) {
+        if others_train || !trains_alone(known) || known.ledger().holds_back(chapter) {
             return false;
         }
 
@@ -98,7 +98,7 @@ impl WholeChapters {
             });
 
         let step = known.plan().chapter_start(chapter + 1);
-        let basis = known.corrections().basis(step);
+        let basis = known.basis_at(step);
         let mut from = 0;
         for ((shard, start), &(blob, loss_micro)) in known.plan().shards().zip(&starts).zip(ends) {
             from = parents_digest(from, Some(start.blob.hash));

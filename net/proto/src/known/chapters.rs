@@ -31,7 +31,6 @@ impl Known {
         let is_claimed = from == self.me || from == lease.owner;
         let is_trusted = lease.owner == self.me || self.standing(lease.owner).is_trusted();
         is_trusted
-            && self.accepts_lease(lease)
             && (is_claimed
                 || self.leases.owner(lease.task) == Some(from)
                 || lease.task.shard().is_some()
@@ -59,12 +58,12 @@ impl Known {
         })
     }
 
-    /// Whether `id` steps aside: for the fit, or for a score or random audit that needs more than the pauses of its training.
+    /// Whether `id` steps aside: for the fit, or for a score or sampled check that needs more than the pauses of its training.
     pub(crate) fn has_long_side_work(&self, id: NodeId) -> bool {
         if id != self.me {
             return self.members.get(id).is_some_and(|member| member.side_work.is_long);
         }
-        let is_long = self.own.scoring.is_long || self.own.audits.is_long;
+        let is_long = self.own.scoring.is_long || self.own.checks.is_long;
         let can_step_aside = self.plan.is_by_chapter() && !self.plan.is_private();
         (can_step_aside && is_long) || self.own.fit.is_computing
     }
@@ -81,6 +80,9 @@ impl Known {
     /// The free branches that can begin, lowest chapter first.
     pub(crate) fn takeable(&self) -> Vec<Task> {
         let open = self.open_chapters();
+        if self.ledger.holds_back(open.start) {
+            return Vec::new();
+        }
         // At most one chapter per shard can be in progress.
         let span = self.plan.shard_count() as u64;
         let end = open.end.min(open.start.saturating_add(span));

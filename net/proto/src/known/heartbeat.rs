@@ -9,9 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Known;
 use super::members::Calls;
-use crate::message::{Piece, SideWork, Speeds};
 use crate::outbox::Outbox;
-use crate::{BatchRun, Checkpoint, Heartbeat, Kept, MAX_LIST, NodeId, Time};
+use crate::{
+    Audits, BatchRun, Checkpoint, Heartbeat, Kept, MAX_LIST, NodeId, Piece, SideWork, Time,
+};
 
 /// Checkpoints per heartbeat: more than there are shards.
 const MAX_HELD: usize = MAX_LIST / 2;
@@ -38,20 +39,14 @@ impl Known {
     /// Updates the member `from`. Returns whether it is new; `None` if the heartbeat is stale.
     pub(crate) fn on_heartbeat(&mut self, from: NodeId, heartbeat: &mut Heartbeat) -> Option<bool> {
         heartbeat.batches.retain(|run| run.from < run.until && run.until <= self.plan.steps);
-        let is_new = self.members.heartbeat(from, heartbeat, self.now, &self.config)?;
-        heartbeat.held.retain(|held| held.shard != Heartbeat::FIT_SHARD);
-        self.learn_attestations(from, &mut heartbeat.changes);
-        if is_new {
-            self.note_arrival(from, heartbeat);
-        }
-        Some(is_new)
+        self.members.heartbeat(from, heartbeat, self.now, &self.config)
     }
 
     /// Learns the progress, blobs and scores in a heartbeat.
     pub(crate) fn learn_status(&mut self, from: NodeId, heartbeat: Heartbeat, out: &mut Outbox) {
         for &(shard, done) in &heartbeat.progress {
             let is_its = self.owner(shard) == Some(from) || self.plan.is_by_chapter();
-            if is_its && self.plan.has(shard) {
+            if is_its && self.plan.has(shard) && heartbeat.basis == self.basis() {
                 self.note_progress(shard, done);
             }
         }
@@ -62,21 +57,22 @@ impl Known {
             self.forget_unlisted_changes(from, &heartbeat.changes);
         }
 
-        for checkpoint in heartbeat.held {
-            self.learn_from(checkpoint, from, out);
-        }
+        // The ledger covers a merged checkpoint through its changes, and each checkpoint through the one before it.
         for change in heartbeat.changes {
             self.learn_change(change, from, out);
+        }
+        let mut held = heartbeat.held;
+        held.sort_by_key(|checkpoint| checkpoint.step);
+        for checkpoint in held {
+            self.learn_from(checkpoint, from, out);
         }
 
         if heartbeat.basis == self.basis() {
             for score in heartbeat.scores {
                 self.learn_score(score, out);
             }
-            let training = heartbeat.progress.iter().map(|(_, done)| *done);
-            if let Some(step) = training.filter(|done| *done < self.plan.steps).max() {
-                self.note_training(from, self.plan.chapter_of(step), out);
-            }
+            let is_training = heartbeat.progress.iter().any(|(_, done)| *done < self.plan.steps);
+            self.is_newcomer &= !is_training || self.only_listens();
         }
     }
 
@@ -108,32 +104,32 @@ impl Known {
             let runs = runs.iter().take(MAX_RUNS);
             runs.map(move |run| BatchRun { shard, from: run.start, until: run.end })
         });
-        let speeds = Speeds {
-            compute: self.own.speed,
-            link: self.own.link,
-            is_wireless: self.own.is_wireless,
-        };
         let side_work =
             SideWork { piece: self.own_piece(), is_long: self.has_long_side_work(self.me) };
         Heartbeat {
             seq,
             role: self.role_now(),
             leaving: self.is_leaving(),
-            complete: self.own.complete.is_some()
-                && !self.own.audits.is_open
+            complete: self.own.sealed.is_some()
+                && !self.own.checks.is_open
                 && !self.own.fit.is_open,
             basis: self.basis(),
-            speed: speeds.pack(),
+            ledger: self.ledger_digest(),
+            speed: self.own.speed,
+            link: self.own.link,
+            is_wireless: self.own.is_wireless,
             leases: self.leases.iter().take(MAX_LEASES).copied().collect(),
             progress: self.own_progress(),
             held: self.listed_checkpoints(),
-            changes: self.listed_changes().into_iter().chain(self.listed_attestations()).collect(),
+            changes: self.listed_changes(),
             batches: runs.collect(),
             scores: self.scores.values().rev().take(MAX_SCORES).copied().collect(),
-            evaluating: side_work.pack(),
+            side_work,
+            is_checking: self.own.checks.is_checking,
+            fit: self.own.fit.files,
             kept: self.kept(),
             avoids: self.avoids(),
-            audits: self.own.audits.counts,
+            audits: self.own.checks.counts,
         }
     }
 
@@ -150,14 +146,16 @@ impl Known {
         if self.own.fit.is_computing {
             return Some(Piece::Fit);
         }
-        self.own.audits.is_long.then_some(Piece::Audit)
+        self.own.checks.is_long.then_some(Piece::Audit)
     }
 
-    /// A heartbeat without the counts that change with every step.
+    /// A heartbeat without the counts that change with every step or check.
     pub(crate) fn status(&self) -> Heartbeat {
         let mut status = self.heartbeat(0);
         status.progress.clear();
         status.kept.batches = 0;
+        status.ledger = 0;
+        status.audits = Audits::default();
         status
     }
 
@@ -196,7 +194,6 @@ impl Known {
             (priority, Reverse(step))
         });
         held.truncate(MAX_HELD);
-        held.extend(self.own.fit.files.listed(self.me));
         held
     }
 }
@@ -226,11 +223,13 @@ mod tests {
         assert_eq!((said.seq, said.role, said.speed), (7, Role::Worker, SPEED));
         assert_eq!((said.leases, said.progress), (leases.to_vec(), vec![(ShardId(0), 13)]));
         assert_eq!((said.held, said.batches), (vec![checkpoint(0, 10)], vec![run_of(0, 2, 13)]));
-        assert_eq!((said.evaluating, said.leaving, said.complete), (1, false, false));
+        assert_eq!((said.side_work, said.leaving, said.complete), (scoring(1), false, false));
         let kept = Kept { batches: 11, checkpoints: 1, on_disk: false, full: false };
         assert_eq!((said.kept, said.avoids), (kept, vec![]));
         scene.known.leave();
         scene.known.complete();
+        assert!(!scene.known.heartbeat(8).complete, "the seal is missing");
+        scene.known.seal_model();
         let said = scene.known.heartbeat(8);
         assert!(said.leaving && said.complete);
     }
@@ -278,7 +277,7 @@ mod tests {
         scene.meet(A, Heartbeat { speed: u64::MAX, batches, ..heartbeat() });
         let member =
             scene.known.members().get(A).map(|member| (member.speed, member.batches.clone()));
-        assert_eq!(member, Some((crate::message::MAX_SPEED, vec![run_of(0, 30, 40)])));
+        assert_eq!(member, Some((crate::known::members::MAX_SPEED, vec![run_of(0, 30, 40)])));
     }
 
     #[test]

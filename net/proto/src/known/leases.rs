@@ -2,7 +2,7 @@
 //!
 //! A task is a shard or a branch, so one table, one message and one kind of job serve all placements. Progress cannot
 //! break ties, because it changes while peers talk. A live owner's chapter moves only if the owner releases it, or if
-//! another peer claims it for itself; with audits, that peer must be verified. A lease for a peer that nobody has heard
+//! another peer claims it for itself. A lease for a peer that nobody has heard
 //! leaves the chapter free.
 //!
 //! Rule: the higher term wins, then the smaller peer. Merging is therefore independent of order, and a

@@ -14,11 +14,10 @@
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
-use super::checkpoints::fit_files::FitFiles;
-use crate::message::{Piece, SideWork, Speeds};
 use crate::recent::Recent;
 use crate::{
-    Audits, BatchRun, Config, Heartbeat, Kept, MAX_LIST, MAX_MEMBERS, NodeId, Role, ShardId, Time,
+    Audits, BatchRun, Config, FitFiles, Heartbeat, Kept, MAX_LIST, MAX_MEMBERS, NodeId, Piece,
+    Role, ShardId, SideWork, Time,
 };
 
 /// Lower sequence numbers count as reordered for this long, ms. After that, the high one was wrong.
@@ -34,6 +33,9 @@ const MAX_QUEUE_TIMEOUTS: u64 = 3;
 /// Measured links jump, so each heartbeat shortens the wait by only one part in this many.
 const QUEUE_DECAY: u64 = 64;
 
+/// Higher speeds and links count as this, so that sums of them cannot overflow.
+pub(super) const MAX_SPEED: u64 = 1 << 40;
+
 const WATCHERS: usize = 3;
 
 /// Up to this many peers send every heartbeat to all.
@@ -47,7 +49,7 @@ pub(crate) struct Member {
     pub(crate) role: Role,
     pub(crate) leaving: bool,
     pub(crate) complete: bool,
-    /// The digest of its corrections.
+    /// The digest of the work that it has discarded.
     pub(crate) basis: u64,
     /// Millions of multiply-accumulates a second, 0 when unknown.
     pub(crate) speed: u64,
@@ -56,6 +58,7 @@ pub(crate) struct Member {
     pub(crate) is_wireless: bool,
     pub(crate) batches: Vec<BatchRun>,
     pub(crate) side_work: SideWork,
+    pub(crate) is_checking: bool,
     pub(crate) fit: FitFiles,
     pub(crate) kept: Kept,
     pub(crate) audits: Audits,
@@ -169,18 +172,17 @@ impl Members {
             return None;
         }
 
-        let speeds = Speeds::unpack(beat.speed);
-        let side_work = SideWork::unpack(beat.evaluating);
+        let speed = beat.speed.min(MAX_SPEED);
         let is_new = !member.heard;
         let changed = is_new
             || member.role != beat.role
             || member.leaving != beat.leaving
             || member.avoids != beat.avoids
             || member.basis != beat.basis
-            || member.speed != speeds.compute;
+            || member.speed != speed;
         let is_update = member.complete != beat.complete
             || member.batches != beat.batches
-            || member.side_work != side_work
+            || member.side_work != beat.side_work
             || member.kept.full != beat.kept.full;
 
         member.heartbeat_seq = beat.seq;
@@ -192,16 +194,17 @@ impl Members {
         member.complete = beat.complete;
         member.basis = beat.basis;
 
-        member.speed = speeds.compute;
-        member.link = speeds.link;
-        member.is_wireless = speeds.is_wireless;
+        member.speed = speed;
+        member.link = beat.link.filter(|link| *link > 0).map(|link| link.min(MAX_SPEED));
+        member.is_wireless = beat.is_wireless;
         let queue_ms = member.link.and_then(|link| QUEUED_BYTES.checked_div(link)).unwrap_or(0);
         let decayed = member.queue_ms - member.queue_ms.div_ceil(QUEUE_DECAY);
         member.queue_ms =
             queue_ms.max(decayed).min(config.silent_ms.saturating_mul(MAX_QUEUE_TIMEOUTS));
         member.batches.clone_from(&beat.batches);
-        member.side_work = side_work;
-        member.fit = FitFiles::from_heartbeat(beat);
+        member.side_work = beat.side_work;
+        member.is_checking = beat.is_checking;
+        member.fit = beat.fit.bounded();
         member.kept = beat.kept;
         member.audits = beat.audits;
         member.avoids.clone_from(&beat.avoids);
@@ -437,10 +440,7 @@ mod tests {
         let timeout = |link| {
             let mut members = Members::default();
             for seq in [1, 2] {
-                let beat = Heartbeat {
-                    speed: Speeds { compute: 1, link: Some(link), is_wireless: false }.pack(),
-                    ..beat(seq)
-                };
+                let beat = Heartbeat { speed: 1, link: Some(link), ..beat(seq) };
                 members.heartbeat(A, &beat, Time(0), &Config::default());
             }
             members.next_expiry().unwrap().0

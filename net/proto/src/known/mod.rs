@@ -8,6 +8,7 @@ pub(crate) mod checkpoints;
 pub(crate) mod connectivity;
 pub(crate) mod heartbeat;
 mod leases;
+mod ledger;
 pub(crate) mod members;
 pub(crate) mod own;
 pub(crate) mod positions;
@@ -19,19 +20,21 @@ pub(crate) mod trust;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::known::trust::corrections::Corrections;
 use crate::outbox::Outbox;
 use crate::recent::Backoff;
-use crate::{Config, Lease, NodeId, Notice, Role, RunPlan, Score, ShardId, Task, Time};
+use crate::seal::claims::Claims;
+use crate::seal::ledger::Ledger;
+use crate::{
+    Checkpoint, Config, Lease, MachineKey, NodeId, Notice, Role, RunPlan, Score, ShardId, Task,
+    Time,
+};
 use changes::Changes;
 use checkpoints::Checkpoints;
 use connectivity::Connectivity;
 use leases::Leases;
 use members::Members;
-use own::{AuditsView, BatchesView, FitView, JobsView, Own, ScoringView};
+use own::{BatchesView, ChecksView, FitView, JobsView, Own, ScoringView};
 use provenance::Provenance;
-#[cfg(feature = "sim")]
-pub(crate) use results::CONFLICT;
 use trust::{Trust, delivery::GOOD_LINK, stalls::Awaited};
 
 /// A peer without any input for this long was asleep, ms.
@@ -53,7 +56,16 @@ pub(crate) struct Known {
     checkpoints: Checkpoints,
     changes: Changes,
     provenance: Provenance,
-    corrections: Corrections,
+    /// The machine that signs this peer's receipts.
+    machine: MachineKey,
+    ledger: Ledger,
+    /// The ledger's digest, as of this version of it; 0 while it is empty.
+    ledger_digest: (u64, u64),
+    /// The digest of all discarded work.
+    basis: u64,
+    claims: Claims,
+    /// Announced checkpoints that the ledger does not cover yet, with their holders.
+    uncovered: Vec<(Checkpoint, NodeId)>,
     scores: BTreeMap<u64, Score>,
     /// The parts of the last score; `None` if the shell scores whole epochs only.
     score_parts: Option<BTreeMap<u64, Score>>,
@@ -88,6 +100,8 @@ impl Known {
             role,
             can_merge: role == Role::Worker,
             starts: vec![0; plan.shard_count()],
+            machine: me.0,
+            ledger: Ledger::new(plan.clone()),
             plan,
             config,
             started: now,
@@ -97,7 +111,10 @@ impl Known {
             checkpoints: Checkpoints::default(),
             changes: Changes::default(),
             provenance: Provenance::default(),
-            corrections: Corrections::default(),
+            ledger_digest: (0, 0),
+            basis: 0,
+            claims: Claims::default(),
+            uncovered: Vec::new(),
             scores: BTreeMap::new(),
             score_parts: None,
             has_test_samples: true,
@@ -163,15 +180,6 @@ impl Known {
         &self.provenance
     }
 
-    pub(crate) fn corrections(&self) -> &Corrections {
-        &self.corrections
-    }
-
-    /// The digest of all accepted corrections.
-    pub(crate) fn basis(&self) -> u64 {
-        self.corrections.basis(self.plan.steps)
-    }
-
     pub(crate) fn scores(&self) -> &BTreeMap<u64, Score> {
         &self.scores
     }
@@ -203,7 +211,7 @@ impl Known {
         self.now.since(self.started)
     }
 
-    /// Whether this peer is a worker that is neither leaving nor paused.
+    /// Whether this peer is a worker that is not leaving, paused or faulty.
     pub(crate) fn takes_work(&self) -> bool {
         self.role == Role::Worker && self.own.leaving.is_none() && !self.own.paused
     }
@@ -226,7 +234,7 @@ impl Known {
     /// Changes when a message brings news for the duties. Anything that it misses waits for the next tick.
     pub(crate) fn revision(&self) -> impl PartialEq + use<> {
         let tables = [self.members.updates(), self.checkpoints.updates(), self.changes.updates()];
-        let counts = [self.progress_updates, self.attestation_updates()];
+        let counts = [self.progress_updates, self.ledger.version()];
         (self.version(), tables, counts, self.scores.len())
     }
 
@@ -238,6 +246,7 @@ impl Known {
 
     /// Recomputes the derived knowledge, and forgets finished chapters.
     pub(crate) fn update(&mut self) {
+        self.update_ledger();
         self.update_avoided();
         self.starts = self.start_points();
         if self.plan.is_by_chapter() {
@@ -316,13 +325,19 @@ impl Known {
     }
 
     pub(crate) fn pause(&mut self, pauses: bool) {
-        self.own.paused = pauses && self.role == Role::Worker;
+        let is_faulty = self.ledger.is_faulty(self.me);
+        self.own.paused = (pauses || is_faulty) && self.role == Role::Worker;
         self.own_version += 1;
     }
 
     /// This peer holds the whole model from now on.
     pub(crate) fn complete(&mut self) {
         self.own.complete.get_or_insert(self.now);
+    }
+
+    /// That model has its seal from now on.
+    pub(crate) fn seal_model(&mut self) {
+        self.own.sealed.get_or_insert(self.now);
     }
 
     pub(crate) fn publish_jobs(&mut self, jobs: JobsView) {
@@ -349,8 +364,12 @@ impl Known {
         self.own.routes = routes;
     }
 
-    pub(crate) fn publish_audits(&mut self, audits: AuditsView) {
-        self.own.audits = audits;
+    pub(crate) fn publish_checks(&mut self, checks: ChecksView) {
+        self.own.checks = checks;
+    }
+
+    pub(crate) fn publish_check_starts(&mut self, starts: BTreeSet<(ShardId, u64)>) {
+        self.own.check_starts = starts;
     }
 
     pub(crate) fn publish_fit(&mut self, fit: FitView) {
@@ -375,7 +394,6 @@ impl Known {
         if !is_task {
             return false;
         }
-        self.note_lease(lease, from);
         if !self.may_lease(lease, from) || !self.leases.merge(lease) {
             return false;
         }
@@ -449,16 +467,6 @@ impl Known {
     /// Counts a false blob. Returns whether `peer` is now excluded.
     pub(crate) fn lied(&mut self, peer: NodeId, reason: &'static str, out: &mut Outbox) -> bool {
         self.trust.lied(peer, reason, out)
-    }
-
-    /// Counts a false result that a false input may excuse. Returns whether `peer` is now excluded.
-    pub(crate) fn doubts(&mut self, peer: NodeId) -> bool {
-        self.trust.doubts(peer)
-    }
-
-    /// Excludes `peer` for a lie that was proved here.
-    pub(crate) fn convict(&mut self, peer: NodeId, reason: &'static str, out: &mut Outbox) {
-        self.trust.convict(peer, reason, out);
     }
 
     /// A fresh announcement of batches clears the suspicion against `from`.

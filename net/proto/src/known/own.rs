@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use crate::known::checkpoints::fit_files::FitFiles;
-use crate::{Audits, BlobRef, NodeId, ShardId, Task, Time};
+use crate::{Audits, BlobRef, FitFiles, NodeId, ShardId, Task, Time};
 
 /// A job's position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,21 +88,17 @@ impl ScoringView {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct AuditsView {
-    /// Starts to fetch, each with a holder.
-    pub(crate) sources: Vec<(BlobRef, NodeId)>,
-    /// Whether a chapter is still to be checked.
+pub(crate) struct ChecksView {
+    /// The starts of the check that this peer is about to do.
+    pub(crate) wanted: Vec<(ShardId, u64)>,
+    /// Whether the seal lacks a check.
     pub(crate) is_open: bool,
-    /// Whether a random audit is being computed, and needs more than the pauses of the training.
-    pub(crate) is_long: bool,
-    /// Whether a verdict is awaited, so that the current audit takes turns with the training.
+    /// Whether this peer is doing one of those.
+    pub(crate) is_checking: bool,
+    /// Whether that takes turns with the training.
     pub(crate) is_urgent: bool,
-    /// Whether a first result is being checked, here or by its witnesses.
-    pub(crate) has_suspects: bool,
-    /// Whether a verified peer's correction is being checked from checkpoints never seen here. `is_open` excludes that.
-    pub(crate) is_checking_correction: bool,
-    /// Whether there is no room for another case.
-    pub(crate) is_full: bool,
+    /// Whether it is of a sample, and needs more than the pauses of the training.
+    pub(crate) is_long: bool,
     pub(crate) counts: Audits,
 }
 
@@ -137,13 +132,13 @@ pub(crate) struct Own {
     pub(crate) backup: Option<Task>,
     /// Whether the trainer has the first open chapter as a whole.
     pub(crate) has_whole_chapter: bool,
-    /// Whether it has made a result.
-    pub(crate) has_trained: bool,
     /// When it was asked to leave.
     pub(crate) leaving: Option<Time>,
     pub(crate) paused: bool,
     /// When it got the whole model.
     pub(crate) complete: Option<Time>,
+    /// When that model got its seal.
+    pub(crate) sealed: Option<Time>,
     pub(crate) jobs: JobsView,
     pub(crate) batches: BatchesView,
     /// Since when each local shard has lacked inputs or room for outputs.
@@ -156,7 +151,9 @@ pub(crate) struct Own {
     pub(crate) starving: BTreeSet<ShardId>,
     pub(crate) scoring: ScoringView,
     pub(crate) fit: FitView,
-    pub(crate) audits: AuditsView,
+    pub(crate) checks: ChecksView,
+    /// The checkpoints that open checks begin with.
+    pub(crate) check_starts: BTreeSet<(ShardId, u64)>,
 }
 
 impl Own {

@@ -7,18 +7,15 @@ use std::collections::BTreeMap;
 use super::Known;
 use super::checkpoints::Learned;
 use super::provenance::MAX_CELLS;
-use crate::outbox::{Outbox, Signal};
+use crate::outbox::Outbox;
 use crate::side_work::scores::total;
 use crate::{
-    Checkpoint, Correction, Hash, MAX_CHECKPOINTS_PER_SHARD, MAX_SHARDS, NodeId, Notice, Output,
-    SCORE_PARTS, Score, ShardId,
+    Checkpoint, Hash, MAX_CHECKPOINTS_PER_SHARD, MAX_SHARDS, NodeId, Notice, Output, SCORE_PARTS,
+    Score, ShardId,
 };
 
 /// Needed tables of other peers to remember: one per layer, plus some in progress.
 const MAX_TABLES: usize = 2 * MAX_SHARDS;
-
-/// The reason for blaming a peer when only a comparison, and no audit, speaks against it.
-pub(crate) const CONFLICT: &str = "a checkpoint unlike another's";
 
 impl Known {
     /// `holder` says that it holds `checkpoint`.
@@ -26,34 +23,50 @@ impl Known {
         if !self.plan.has_checkpoint(checkpoint.shard, checkpoint.step) {
             return self.blame(holder, "a checkpoint of a cell that the run does not have", out);
         }
-        let has_other_basis = checkpoint.basis != self.corrections.basis(checkpoint.step);
-        if self.standing(holder).is_reachable()
-            && !has_other_basis
-            && self.accepts_checkpoint(&checkpoint, holder)
-        {
-            self.note_gap(&checkpoint);
-            self.learn(checkpoint, holder, out);
+        if self.offer(checkpoint, holder, out).is_none() {
+            self.postpone(checkpoint, holder, out);
         }
     }
 
-    /// An audit found these checkpoints. Any other result of their cells is checked again.
-    pub(crate) fn recomputed(&mut self, ends: &[Checkpoint]) {
-        for end in ends {
-            self.corrections.saw(end);
+    /// Returns whether the checkpoint was accepted; `None` if the ledger does not cover it yet.
+    pub(super) fn offer(
+        &mut self,
+        checkpoint: Checkpoint,
+        holder: NodeId,
+        out: &mut Outbox,
+    ) -> Option<bool> {
+        let is_valid = checkpoint.basis == self.basis_at(checkpoint.step)
+            && !self.ledger.is_faulty(checkpoint.by);
+        if !is_valid {
+            return Some(false);
         }
+        if !self.enter_checkpoint(&checkpoint, out) {
+            return None;
+        }
+        let is_reachable = self.standing(holder).is_reachable();
+        if is_reachable {
+            self.learn(checkpoint, holder, out);
+        }
+        Some(is_reachable)
     }
 
     fn learn(&mut self, checkpoint: Checkpoint, holder: NodeId, out: &mut Outbox) {
         self.remove_rival(&checkpoint, out);
         let learned = self.checkpoints.learn(checkpoint, holder);
-        self.on_learned(learned, checkpoint, holder, out);
+        self.on_learned(learned, checkpoint, out);
     }
 
     /// Accepts a checkpoint found in the store at start, if it belongs to the run.
     pub(crate) fn restore(&mut self, checkpoint: Checkpoint, out: &mut Outbox) {
         let Checkpoint { shard, step, blob, .. } = checkpoint;
         out.hold(blob.hash);
-        if self.plan.has_checkpoint(shard, step) && !self.holds(shard, step) {
+        let is_valid =
+            self.plan.has_checkpoint(shard, step) && checkpoint.basis == self.basis_at(step);
+        if is_valid && !self.holds(shard, step) {
+            if self.ledger.tally().covered(shard) < step {
+                self.ledger.inherit(shard, step);
+            }
+            self.enter_checkpoint(&checkpoint, out);
             self.learn(checkpoint, self.me, out);
             let found = self.checkpoints.at(shard, step).map(|entry| entry.checkpoint.blob);
             if self.holds(shard, step) && found == Some(blob) {
@@ -76,12 +89,11 @@ impl Known {
         self.remove_rival(&checkpoint, out);
         // This peer may hold a replica of a different one.
         let before = self.held(shard, step).map(|held| held.blob.hash);
-        if !self.plan.merges(shard) || (checkpoint.from != 0 && checkpoint.by == self.me) {
-            self.note_training(self.me, self.plan.chapter_ending(step), out);
-        }
+        self.is_newcomer &= checkpoint.by != self.me;
+        self.enter_checkpoint(&checkpoint, out);
 
         let learned = self.checkpoints.learn_own(checkpoint, self.me);
-        self.on_learned(learned, checkpoint, self.me, out);
+        self.on_learned(learned, checkpoint, out);
         out.release_all(before);
         if before != Some(blob.hash) {
             out.push(Output::Keep(checkpoint));
@@ -118,6 +130,7 @@ impl Known {
     pub(crate) fn unreadable(&mut self, shard: ShardId, step: u64, out: &mut Outbox) {
         let Some(entry) = self.checkpoints.at(shard, step).cloned() else { return };
         self.checkpoints.distrust(shard, step);
+        self.claims.forget(entry.checkpoint.blob.hash);
         if entry.holders.contains(&self.me) {
             out.release(entry.checkpoint.blob.hash);
         }
@@ -126,7 +139,7 @@ impl Known {
     /// After an overflow at `step`, rejects the last foreign checkpoint and its successors, so that
     /// they are recomputed here. Returns false if there is none, or no start to recompute it from.
     pub(crate) fn distrust_start(&mut self, step: u64, out: &mut Outbox) -> bool {
-        if !self.has_audits() {
+        if !self.plan.is_by_chapter() || self.plan.is_private() || self.plan.feedback {
             return false;
         }
 
@@ -161,7 +174,6 @@ impl Known {
     pub(crate) fn lost(&mut self, hash: Hash, out: &mut Outbox) -> Vec<u64> {
         let held = self.checkpoints.held_by(self.me).filter(|held| held.blob.hash == hash);
         let cells: Vec<_> = held.map(|held| (held.shard, held.step)).collect();
-        out.release_all(std::iter::repeat_n(hash, self.corrections.lost(hash)));
         for &(shard, step) in &cells {
             self.drop_checkpoint(shard, step, out);
             self.revoke_completion(step);
@@ -173,6 +185,7 @@ impl Known {
     pub(crate) fn revoke_completion(&mut self, step: u64) {
         if step == self.plan.steps {
             self.own.complete = None;
+            self.own.sealed = None;
         }
     }
 
@@ -189,65 +202,35 @@ impl Known {
         }
     }
 
-    fn on_learned(
-        &mut self,
-        learned: Learned,
-        checkpoint: Checkpoint,
-        holder: NodeId,
-        out: &mut Outbox,
-    ) {
-        let Checkpoint { shard, by, .. } = checkpoint;
-        match learned {
-            Learned::New => {
-                let chapter = self.plan.chapter_ending(checkpoint.step);
-
-                if holder != self.me
-                    && self.checks_others()
-                    && !self.corrections.agrees(&checkpoint)
-                {
-                    out.signal(Signal::Disputed(chapter, self.me));
-                }
-                self.corrections.saw(&checkpoint);
-
-                if !self.plan.merges(shard)
-                    || checkpoint.from != 0
-                    || self.is_relayed_merge(&checkpoint, holder)
-                {
-                    self.note_result(by, holder, shard, chapter, out);
-                }
-
-                let is_model = self.plan.feedback_shard() != Some(shard);
-                if self.plan.is_private() {
-                    self.provenance.correct(shard, chapter, by);
-                }
-                if is_model && self.provenance.learn(shard, chapter, by) {
-                    out.notify(Notice::Chapter(checkpoint));
-                }
-                self.trim();
-            }
-            Learned::Known | Learned::Unreadable => {}
-            Learned::Conflict if self.plan.is_private() => {}
-            Learned::Conflict => {
-                if self.checks_others() {
-                    // An audit will show which one is wrong.
-                    out.signal(Signal::Disputed(self.plan.chapter_ending(checkpoint.step), holder));
-                } else {
-                    self.blame(holder, CONFLICT, out);
-                }
-            }
+    fn on_learned(&mut self, learned: Learned, checkpoint: Checkpoint, out: &mut Outbox) {
+        if learned != Learned::New {
+            return;
         }
+
+        let Checkpoint { shard, by, .. } = checkpoint;
+        let chapter = self.plan.chapter_ending(checkpoint.step);
+        if self.plan.is_private() {
+            self.provenance.correct(shard, chapter, by);
+        }
+        if self.plan.feedback_shard() != Some(shard) && self.provenance.learn(shard, chapter, by) {
+            out.notify(Notice::Chapter(checkpoint));
+        }
+        self.trim();
     }
 
     /// Bounds the table of other peers' checkpoints.
     pub(crate) fn trim(&mut self) {
         let history = self.history_steps();
-        let Self { checkpoints, plan, scores, tables_from, starts, .. } = self;
+        let Self { checkpoints, plan, scores, tables_from, starts, own, .. } = self;
         let feedback = plan.feedback_shard();
         // As many chapters as shards can be open, and each begins with a checkpoint of every shard.
         let over = plan.chapter_of(history) as usize;
         let open = if plan.is_by_chapter() { plan.shard_count() + 1 + over } else { 0 };
 
         let is_wanted = |shard: ShardId, step: u64| {
+            if own.check_starts.contains(&(shard, step)) {
+                return true;
+            }
             if feedback == Some(shard) {
                 return step >= *tables_from;
             }
@@ -257,7 +240,12 @@ impl Known {
             begins_chapter || plan.epochs_ending(step).any(|epoch| !scores.contains_key(&epoch))
         };
         checkpoints.trim(self.me, is_wanted, |shard| {
-            if feedback == Some(shard) { MAX_TABLES } else { open.max(MAX_CHECKPOINTS_PER_SHARD) }
+            let most = if feedback == Some(shard) {
+                MAX_TABLES
+            } else {
+                open.max(MAX_CHECKPOINTS_PER_SHARD)
+            };
+            most + own.check_starts.range((shard, 0)..=(shard, u64::MAX)).count()
         });
     }
 
@@ -302,29 +290,10 @@ impl Known {
         }
     }
 
-    /// Rolls back to the corrected end of a chapter. If it was `computed` here, its blobs are already held.
-    pub(crate) fn roll_back(&mut self, correction: Correction, computed: bool, out: &mut Outbox) {
-        let chapter = correction.chapter;
-        let ends = correction.ends.clone();
-        let end = self.plan.chapter_start(chapter + 1);
-        self.forget_from(chapter, out);
-        let evidence = self.corrections.add(correction, end, computed);
-        out.release_all(evidence);
-
-        let basis = self.corrections.basis(end);
-        self.own_version += 1;
-        if computed {
-            for checkpoint in ends {
-                self.made(Checkpoint { basis, ..checkpoint }, out);
-            }
-        }
-    }
-
     /// Forgets the results and scores of `chapter` and of all later ones.
     pub(super) fn forget_from(&mut self, chapter: u64, out: &mut Outbox) {
         let end = self.plan.chapter_start(chapter + 1);
-        self.corrections.forget_from(end);
-        let held = self.checkpoints.forget_where(self.me, |checkpoint, _| checkpoint.step >= end);
+        let held = self.checkpoints.forget_where(self.me, |checkpoint| checkpoint.step >= end);
         out.release_all(held);
         self.forget_changes_from(chapter, out);
         self.provenance.forget_from(chapter);
@@ -334,9 +303,9 @@ impl Known {
         }
         self.scores.retain(|epoch, _| self.plan.epoch_end(*epoch) < end);
         for done in self.progress.values_mut() {
-            *done = end.min(*done);
+            *done = self.plan.chapter_start(chapter).min(*done);
         }
-        self.own.complete = None;
+        self.revoke_completion(self.plan.steps);
     }
 
     /// Takes the word of `from` for the federated branches that it has merged, or may just have. Returns the other spans.
@@ -372,7 +341,7 @@ impl Known {
     /// Adds another peer's record of trainers.
     pub(crate) fn learn_provenance(&mut self, spans: Vec<crate::Span>) {
         // A record of future chapters would suppress their events.
-        let sees_run = self.audits_enabled() && !self.is_newcomer && !self.plan.is_private();
+        let sees_run = !self.is_newcomer && !self.plan.is_private();
         let end = if sees_run { self.open_chapters().start } else { u64::MAX };
         let mut room = MAX_CELLS as u64;
         for span in spans.into_iter().filter(|span| span.first < end) {

@@ -2,7 +2,7 @@
 //!
 //! A peer only looks if it is an observer or an onlooker, is leaving, has not been heard yet, or has another basis; no
 //! work waits for it. The offers of an unreachable peer are ignored. A peer is not trusted if it has stalled its task,
-//! keeps failing to deliver, or has another basis; its leases are ignored, and others take its tasks.
+//! keeps failing to deliver, is faulty, or has another basis; its leases are ignored, and others take its tasks.
 //!
 //! Rule: a peer's part follows from its heartbeat, so all peers agree on it and can take turns by it.
 //! Reach and trust are this peer's own findings and must not change the part: an unreachable worker
@@ -15,7 +15,7 @@ use crate::{NodeId, Role};
 /// A peer's contribution to the run; each includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Part {
-    /// An observer or onlooker, or a peer that is leaving, unheard or on other corrections.
+    /// An observer or onlooker, or a peer that is leaving, unheard or on another basis.
     Looks,
     /// A paused worker.
     Keeps,
@@ -41,7 +41,7 @@ impl Standing {
         self.is_reachable
     }
 
-    /// Whether the peer's leases count. Its results need more: see `trust::acceptance`.
+    /// Whether the peer's leases count.
     pub(crate) fn is_trusted(self) -> bool {
         self.is_trusted
     }
@@ -61,7 +61,7 @@ impl Known {
     pub(crate) fn standing(&self, peer: NodeId) -> Standing {
         let member = self.members.get(peer);
         let basis = self.basis();
-        let is_forked = member.is_some_and(|member| member.heard && member.basis != basis);
+        let is_forked = self.is_forked(peer);
         let withholds = self.withholds(peer);
         // A branch is useless without its result, whereas a shard's batches may still flow.
         let is_stalled = self.trust.is_stalled(peer)
@@ -70,8 +70,13 @@ impl Known {
         Standing {
             part: member.map_or(Part::Looks, |member| part(member, basis)),
             is_reachable: !withholds && !self.connectivity.is_avoided(peer),
-            is_trusted: !is_stalled && !is_forked,
+            is_trusted: !is_stalled && !is_forked && !self.ledger.is_faulty(peer),
         }
+    }
+
+    /// Whether `peer` was last heard on another basis, so that what it says of the training does not hold here.
+    pub(crate) fn is_forked(&self, peer: NodeId) -> bool {
+        self.members.get(peer).is_some_and(|member| member.heard && member.basis != self.basis())
     }
 
     /// The other peers that work.
@@ -101,27 +106,6 @@ impl Known {
     /// How many peers should hold each checkpoint: its maker and the replicas, as far as there is room.
     pub(crate) fn wanted_holders(&self) -> usize {
         self.replica_hosts().take(self.config.replicas.saturating_add(1)).count().max(1)
-    }
-
-    /// Whether at least as many workers share the corrections of `from` as this peer's, `against` aside.
-    pub(crate) fn most_follow(&self, from: NodeId, against: Option<NodeId>) -> bool {
-        let theirs = self
-            .members
-            .get(from)
-            .map(|member| member.basis)
-            .filter(|theirs| *theirs != self.basis());
-        let gone = self
-            .members
-            .iter()
-            .filter(|(id, member)| {
-                *id != from
-                    && member.heard
-                    && member.role == Role::Worker
-                    && Some(member.basis) == theirs
-            })
-            .count();
-        let stay = self.workers().filter(|(id, _)| *id != from && Some(*id) != against).count();
-        gone >= stay
     }
 }
 

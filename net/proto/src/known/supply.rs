@@ -35,6 +35,7 @@ impl Known {
         let believed = self
             .members
             .iter()
+            .filter(|(_, member)| member.basis == self.basis())
             .filter(|(id, _)| !self.trust.is_suspect(shard, *id) && !cut.contains(id));
         let held = believed.flat_map(|(_, member)| &member.batches);
         let held = held.filter(|run| run.shard == shard);

@@ -1,6 +1,6 @@
 //! Reports the finished model to the user.
 //!
-//! The report waits for all final checkpoints, the quick model, the last score and the open audits. It is repeated if a
+//! The report waits for all final checkpoints, the quick model, the last score and the seal. It is repeated if a
 //! checkpoint is lost or proves invalid.
 
 use crate::known::Known;
@@ -29,22 +29,20 @@ impl Completion {
         let Some(model) = known.held_at(plan.steps) else { return };
         if complete.is_none() {
             out.signal(Signal::Complete);
+        }
+        let is_sealed = !known.own().checks.is_open;
+        if is_sealed && known.own().sealed.is_none() {
+            out.signal(Signal::Sealed);
+        }
+        if complete.is_none() || (is_sealed && known.own().sealed.is_none()) {
             out.heartbeat(Vec::new());
         }
 
         let is_scored = !known.awaits_score(plan.epochs());
         // A paused peer scores nothing, and the others may have left.
         let is_left = known.own().paused && known.workers().next().is_none();
-        let is_checked = !known.own().audits.is_open && !known.awaits_verdicts(&model);
-        let is_over = (is_scored || is_left) && is_checked;
-        // A peer that still trains may yet contradict a model that this one was only told of.
-        let is_hasty = known.audits_enabled()
-            && known.only_listens()
-            && model.iter().any(|checkpoint| {
-                let entry = known.checkpoints().at(checkpoint.shard, checkpoint.step);
-                entry.is_some_and(|entry| entry.announcer != known.me())
-            });
-        if !is_hasty && !known.own().fit.is_open && (is_over || known.role() == Role::Observer) {
+        let is_over = is_scored || is_left || known.role() == Role::Observer;
+        if is_sealed && is_over && !known.own().fit.is_open {
             self.told = true;
             out.notify(Notice::Complete(model));
         }
@@ -62,12 +60,10 @@ impl Completion {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::known::own::AuditsView;
+    use crate::known::own::ChecksView;
     use crate::outbox::Effect;
-    use crate::testing::{
-        A, Scene, by_chapter, chain, checkpoint, heartbeat, score, with_feedback,
-    };
-    use crate::{Checkpoint, Config, Heartbeat, Output, RunPlan};
+    use crate::testing::{A, Scene, chain, checkpoint, score, with_feedback};
+    use crate::{Checkpoint, Config, Output, RunPlan};
 
     /// Runs the duty, and returns the model if it is reported.
     fn told(scene: &mut Scene, completion: &mut Completion) -> Option<Vec<Checkpoint>> {
@@ -114,42 +110,15 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_missed_a_chapter_waits_for_the_verdicts_of_holders() {
-        let waiting = |steps: &[u64], is_paused| {
-            let plan = by_chapter(RunPlan { epoch_steps: 20, ..chain(1, 20, 10) });
-            let config = Config { audit_percent: 5, ..Config::default() };
-            let mut scene = Scene::with(Role::Worker, plan, config);
-            scene.meet_all(&[A]);
-            scene.known.note_verdict(A, true);
-            scene.known.pause(is_paused);
-            scene.learn(A, steps.iter().map(|step| checkpoint(0, *step)));
-            scene.hold([checkpoint(0, 20)]);
-            scene.known.learn_score(score(1), &mut scene.out);
-            let is_told = told(&mut scene, &mut Completion::default()).is_some();
-            (!is_told).then_some(scene)
-        };
-        assert!(waiting(&[10, 20], false).is_none(), "nothing was missed");
-        assert!(waiting(&[10, 20], true).is_some(), "a paused peer checks nothing");
-
-        let mut scene = waiting(&[20], false).unwrap();
-        scene.hear(A, Heartbeat { basis: 7, ..heartbeat() });
-        assert_eq!(told(&mut scene, &mut Completion::default()), None, "A has corrected it");
-        scene.hear(A, Heartbeat { complete: true, held: vec![checkpoint(0, 20)], ..heartbeat() });
-        assert!(told(&mut scene, &mut Completion::default()).is_some());
-        let audits = AuditsView { is_checking_correction: true, ..AuditsView::default() };
-        scene.known.publish_audits(audits);
-        assert_eq!(told(&mut scene, &mut Completion::default()), None, "A's correction may hold");
-
-        let mut scene = waiting(&[10, 20], true).unwrap();
-        scene.known.pause(false);
-        assert!(told(&mut scene, &mut Completion::default()).is_some());
-        scene.known.note_restart();
-        assert_eq!(told(&mut scene, &mut Completion::default()), None, "its audits are forgotten");
-
-        let mut scene = waiting(&[20], false).unwrap();
-        scene.wait(600_000);
-        assert!(scene.known.workers().next().is_some());
-        assert!(told(&mut scene, &mut Completion::default()).is_some(), "the wait is bounded");
+    fn no_wait_waives_the_seal() {
+        let mut scene = Scene::with(Role::Observer, plan(), Config::default());
+        let mut completion = Completion::default();
+        scene.hold([checkpoint(0, 20), checkpoint(1, 20)]);
+        scene.known.publish_checks(ChecksView { is_open: true, ..ChecksView::default() });
+        scene.wait(1 << 40);
+        assert_eq!(told(&mut scene, &mut completion), None);
+        scene.known.publish_checks(ChecksView::default());
+        assert!(told(&mut scene, &mut completion).is_some());
     }
 
     #[test]
@@ -159,6 +128,7 @@ mod tests {
         scene.drain();
         Completion::default().settle(&scene.known, &mut scene.out);
         assert!(matches!(scene.out.next(), Some(Effect::Signal(Signal::Complete))));
+        assert!(matches!(scene.out.next(), Some(Effect::Signal(Signal::Sealed))));
         assert!(matches!(scene.out.next(), Some(Effect::Heartbeat(first)) if first.is_empty()));
         assert!(scene.out.next().is_none());
     }

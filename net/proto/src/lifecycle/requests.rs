@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 /// Machines that have asked for one run.
 pub const MAX_REQUESTS: usize = 128;
 
-/// The permanent public key of a machine.
-pub type MachineKey = [u8; 32];
+pub use crate::MachineKey;
 
 /// The stamp after `last`, whatever the clock says. The number before it is left for the run's announcement.
 pub fn next_stamp(last: u64, clock_ms: u64) -> u64 {

@@ -2,24 +2,22 @@
 //!
 //! Rule: it waits, for at most `linger_ms`, until its shards have new owners, its readers have their
 //! batches, and its latest checkpoints and finished branches have another holder. One that is done also
-//! finishes checking a late correction.
+//! waits for the verdict in a late dispute.
 
 use crate::known::Known;
 use crate::{Role, Time};
 
-/// False corrections from ever new peers keep a finished peer no longer than this, ms.
+/// Late disputes keep a peer that has given out its model no longer than this, ms.
 const MAX_CHECKING_MS: u64 = 3_600_000;
 
 /// Whether a peer that is leaving, or `done` with the model, may stop now.
 pub(crate) fn may_stop(known: &Known, done: bool) -> bool {
     let own = known.own();
-    match (own.leaving, own.complete) {
+    match (own.leaving, own.sealed) {
         (Some(since), _) => has_lingered(known, since) || may_leave(known),
         (None, Some(since)) if known.config().exit_when_done && done => {
-            // A late correction may yet replace the model.
-            let is_checking = own.audits.is_open
-                && own.audits.is_urgent
-                && known.now().since(since) < MAX_CHECKING_MS;
+            // A verdict may yet replace the model.
+            let is_checking = own.checks.is_checking && known.now().since(since) < MAX_CHECKING_MS;
             !is_checking && (has_lingered(known, since) || nobody_waits(known))
         }
         _ => false,
@@ -107,6 +105,7 @@ mod tests {
         let mut scene = Scene::new(chain(2, 20, 10));
         assert!(!may_stop(&scene.known, false) && !may_stop(&scene.known, true));
         scene.known.complete();
+        scene.known.seal_model();
         scene.wait(2 * LINGER_MS);
         assert!(!may_stop(&scene.known, true), "it does not stop by itself");
     }
@@ -176,6 +175,7 @@ mod tests {
         let mut scene = Scene::with(Role::Worker, chain(2, 20, 10), config());
         scene.meet(A, Heartbeat { role, ..heartbeat() });
         scene.known.complete();
+        scene.known.seal_model();
         scene
     }
 

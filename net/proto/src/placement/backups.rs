@@ -253,10 +253,10 @@ impl Awaited {
     }
 
     fn is_late(&self, known: &Known, owner: &Candidate) -> bool {
-        // Side work may take every second turn. So may a dispute, which all peers check at once, or the owner's duty as a witness.
-        let audits = &known.own().audits;
-        let takes_turns =
-            known.has_long_side_work(owner.id) || audits.is_urgent || audits.has_suspects;
+        // Side work may take every second turn, and so may a check.
+        let takes_turns = known.has_long_side_work(owner.id)
+            || known.awaits_verdict()
+            || known.members().get(owner.id).is_some_and(|member| member.is_checking);
         let tolerance = if takes_turns { 2 * TOLERANCE } else { TOLERANCE };
         known.now().since(self.since).saturating_sub(LATENCY_MS) / tolerance
             > self.announced_ms(known, owner)

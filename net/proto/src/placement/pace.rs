@@ -74,7 +74,6 @@ pub(crate) fn paces(known: &Known) -> Vec<Pace> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::message::Speeds;
     use crate::testing::{A, SPEED, Scene, heartbeat, merged};
     use crate::{Heartbeat, RunPlan};
 
@@ -83,13 +82,7 @@ mod tests {
         for (branches, reason) in [(1, Idle::NotNeeded), (4, Idle::SlowLink)] {
             let mut scene = Scene::new(merged(RunPlan::example(&[1], 120, 12), branches));
             scene.known.expect_branch_bytes(1 << 30);
-            scene.meet(
-                A,
-                Heartbeat {
-                    speed: Speeds { compute: SPEED / 2, link: Some(20), is_wireless: false }.pack(),
-                    ..heartbeat()
-                },
-            );
+            scene.meet(A, Heartbeat { speed: SPEED / 2, link: Some(20), ..heartbeat() });
             assert_eq!(paces(&scene.known)[1].idle, Some(reason));
         }
     }

@@ -262,7 +262,6 @@ impl Team {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::message::Speeds;
     use crate::testing::{Scene, heartbeat, merged};
     use crate::{Heartbeat, RunPlan};
 
@@ -274,13 +273,7 @@ mod tests {
         let mut candidates = Vec::new();
         for (&(speed, link), number) in peers.iter().zip(100..) {
             let id = NodeId([number; 32]);
-            scene.meet(
-                id,
-                Heartbeat {
-                    speed: Speeds { compute: speed, link, is_wireless: false }.pack(),
-                    ..heartbeat()
-                },
-            );
+            scene.meet(id, Heartbeat { speed, link, ..heartbeat() });
             candidates.push(Candidate { id, speed });
         }
         let team = Team::new(&scene.known, &candidates);

@@ -108,7 +108,7 @@ fn steps_to_score(known: &Known) -> Vec<u64> {
     scorable.take(MAX_UNSCORED).collect()
 }
 
-/// This peer's checkpoints below the floors or in the backlog, except the ones that a score needs.
+/// This peer's checkpoints below the floors or in the backlog, except the ones that a score or a check needs.
 fn stale_checkpoints(known: &Known, floor: &[u64]) -> Vec<(ShardId, u64)> {
     let plan = known.plan();
     let me = known.me();
@@ -137,11 +137,19 @@ fn stale_checkpoints(known: &Known, floor: &[u64]) -> Vec<(ShardId, u64)> {
         if !is_unneeded || (keeps_newest && known.checkpoints().newest_step(shard, me) == step) {
             continue;
         }
-        if is_table || !pinned.contains(&step) {
+        if (is_table || !pinned.contains(&step)) && !begins_check(known, shard, step) {
             stale.push((shard, step));
         }
     }
     stale
+}
+
+/// Whether an open check begins with this checkpoint, or would if its own start were lost elsewhere.
+fn begins_check(known: &Known, shard: ShardId, step: u64) -> bool {
+    let mut later = known.own().check_starts.range((shard, step)..=(shard, u64::MAX));
+    let Some(&(_, start)) = later.next() else { return false };
+    let held = known.checkpoints().of(shard).filter(|entry| entry.holders.contains(&known.me()));
+    !held.map(|entry| entry.checkpoint.step).any(|newer| step < newer && newer <= start)
 }
 
 #[cfg(test)]

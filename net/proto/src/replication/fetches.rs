@@ -87,11 +87,11 @@ impl Fetcher {
         }
     }
 
-    /// Requests the starts of audits, and the next checkpoint to score or to replicate.
+    /// Requests the starts of a check, and the next checkpoint to score or to replicate.
     fn fetch_in_background(&mut self, known: &Known, out: &mut Outbox) {
-        let (rebuilt, whole) = audit_starts(known);
-        self.routes.append(&mut routes(known, rebuilt.iter()));
-        for source in sources_of(known, rebuilt).into_iter().chain(whole) {
+        let starts = &known.own().checks.wanted;
+        self.routes.append(&mut routes(known, starts.iter()));
+        for source in sources_of(known, starts.iter().copied()) {
             self.ask(source, Some(MAX_FETCH_BYTES), known.now(), out);
         }
 
@@ -241,33 +241,18 @@ fn needed_checkpoints(known: &Known) -> Vec<Cell> {
     cells
 }
 
-/// Prefetches, the final model, and bridges for cut-off peers.
+/// Prefetches, the final model, the starts of an urgent check, and bridges for cut-off peers.
 fn wanted_checkpoints(known: &Known, shortages: &Shortages) -> Vec<Cell> {
     let plan = known.plan();
     let mut cells = known.needs_ahead();
     if known.is_trained() {
         cells.extend(plan.model_shards().map(|shard| (shard, plan.steps)));
     }
+    if known.own().checks.is_urgent || known.is_trained() {
+        cells.extend(&known.own().checks.wanted);
+    }
     cells.extend(bridges(known, shortages));
     cells
-}
-
-/// The missing starts of audits: those that means can rebuild, and the rest. A whole checkpoint would
-/// occupy its holder's link while the next chapter waits for a mean.
-fn audit_starts(known: &Known) -> (Vec<Cell>, Vec<Source>) {
-    let mut rebuilt = Vec::new();
-    let mut whole = Vec::new();
-    for &(blob, from) in &known.own().audits.sources {
-        let entries = known.plan().model_shards().flat_map(|shard| known.checkpoints().of(shard));
-        let accepted =
-            entries.map(|entry| entry.checkpoint).find(|checkpoint| checkpoint.blob == blob);
-        let cell = accepted.map(|checkpoint| (checkpoint.shard, checkpoint.step));
-        match cell.filter(|&(shard, step)| known.route(shard, step, blob.size).is_some()) {
-            Some(cell) => rebuilt.push(cell),
-            None => whole.push((blob, from)),
-        }
-    }
-    (rebuilt, whole)
 }
 
 /// The checkpoints of the epoch that this peer is about to score.
@@ -301,12 +286,11 @@ fn sources_of(known: &Known, cells: impl IntoIterator<Item = Cell>) -> Vec<Sourc
 
 /// The missing checkpoints among `cells` whose means are all here.
 fn routes<'a>(known: &Known, cells: impl Iterator<Item = &'a Cell>) -> BTreeSet<Cell> {
-    // Means are checked against the accepted checkpoint.
-    let unknown = if known.audits_enabled() { 0 } else { u64::MAX };
     let mut routes = BTreeSet::new();
     for &(shard, step) in cells {
         let entry = known.checkpoints().at(shard, step);
-        let most = entry.map_or(unknown, |entry| entry.checkpoint.blob.size);
+        // Means are checked against the accepted checkpoint.
+        let most = entry.map_or(0, |entry| entry.checkpoint.blob.size);
         if !known.holds(shard, step)
             && let Some((_, mut chapters)) = known.route(shard, step, most)
             && chapters.all(|chapter| known.has_change(chapter, shard, None))

@@ -1,10 +1,10 @@
 //! Work beside the training: the quick model's fit, and scores. Peers take its pieces from one queue.
 //!
 //! A piece is long once it has waited for too many chapters, or behind too many others. Among nine or more trainers
-//! every random audit is long, if the others suffice for the run. Disputes and checks of first results always alternate
+//! every sampled check is long, if the others suffice for the run. All other checks alternate
 //! with the training. Side work does not count towards a peer's measured speed.
 //!
-//! Rule: scores and random audits get the time in which no cell is ready. A peer whose piece proves long takes no new
+//! Rule: scores and sampled checks get the time in which no cell is ready. A peer whose piece proves long takes no new
 //! branch until that is done, because every merge would wait for a branch at half speed. Only a peer that cannot step
 //! aside takes turns. The fit comes first, and its peer takes no branch meanwhile.
 
@@ -15,12 +15,12 @@ pub(crate) mod scores;
 use crate::Task;
 use crate::known::Known;
 
-/// The rounds of the pipeline for which a piece is left to the pauses of the training. The user waits for a score. An audit
+/// The rounds of the pipeline for which a piece is left to the pauses of the training. The user waits for a score. A check
 /// can wait longer, and pauses cost nothing.
 pub(crate) const SCORE_ROUNDS: u64 = 1;
-pub(crate) const AUDIT_ROUNDS: u64 = 6;
+const SAMPLE_ROUNDS: u64 = 2;
 
-/// How much time a running score or random audit gets beside the training.
+/// How much time a running score or sampled check gets beside the training.
 ///
 /// Rule: a long piece waits only for the branches that its peer already has. So no other peer can starve it.
 #[derive(Debug, Default)]
@@ -35,6 +35,13 @@ pub(crate) struct TimeShare {
 impl TimeShare {
     pub(crate) fn begin(rounds: u64, known: &Known) -> Self {
         let deadline = known.open_chapters().start + rounds * round_chapters(known);
+        Self { deadline, is_long: false, latest_task: None }
+    }
+
+    /// For the check of a sampled chapter. The seal waits for it, so near the run's end it is long at once.
+    pub(crate) fn for_sample(chapter: u64, known: &Known) -> Self {
+        let rounds = SAMPLE_ROUNDS * round_chapters(known);
+        let deadline = (chapter + rounds).min(known.plan().chapters().saturating_sub(rounds));
         Self { deadline, is_long: false, latest_task: None }
     }
 

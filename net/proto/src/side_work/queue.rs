@@ -87,7 +87,7 @@ fn rank(known: &Known, piece: Piece, id: NodeId, speed: u64, leased: Option<Piec
             .checkpoints()
             .at(ShardId(0), end)
             .map(|entry| entry.checkpoint)
-            .filter(|end| end.from != 0);
+            .filter(|end| end.from != 0 && plan.is_by_chapter());
         known.leases().owner(Task::chapter(plan.chapter_ending(end))).or(trained.map(|end| end.by))
             == Some(id)
     } else {
@@ -191,7 +191,7 @@ mod tests {
     #[test]
     fn the_current_scorer_ranks_first_and_a_busy_scorer_last() {
         let mut scene = owners(0, 2);
-        scene.hear(B, Heartbeat { evaluating: 1, ..heartbeat() });
+        scene.hear(B, Heartbeat { side_work: crate::testing::scoring(1), ..heartbeat() });
         assert_eq!(order(&scene, 1), (1, Some(B)));
         let scoring = ScoringView { evaluating: Some(2), ..ScoringView::default() };
         scene.known.publish_scoring(scoring);
@@ -228,7 +228,7 @@ mod tests {
         let mut scene = Scene::new(plan.clone());
         scene.meet_all(&[A]);
         scene.lease(&[chapter_lease(&plan, 1, 1, B)]);
-        scene.hear(B, Heartbeat { evaluating: 1, ..heartbeat() });
+        scene.hear(B, Heartbeat { side_work: crate::testing::scoring(1), ..heartbeat() });
         assert_ne!(order(&scene, 2).1, Some(B));
         scene.known.learn_score(score(1), &mut scene.out);
         assert_eq!(order(&scene, 2).1, Some(B), "its next heartbeat is still to come");

@@ -7,20 +7,18 @@
 //! and for the model; if nobody has either file, it says so and waits.
 //!
 //! Rule: another peer's result stands only until it is doubted. That is so if an audit draws it, if there is a second one, or if
-//! the run ends before any of its makers is verified. A peer's own result is final.
+//! the run ends before any of its makers has a checked result. A peer's own result is final.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::queue::{Queue, is_leased};
-use crate::audit::is_drawn;
 use crate::known::Known;
-use crate::known::checkpoints::fit_files::FitFiles;
 use crate::known::own::FitView;
 use crate::message::Piece;
 use crate::outbox::Outbox;
 use crate::recent::{Backoff, Recent};
 use crate::turn::place;
-use crate::{BlobRef, Hash, NodeId, Role, Time};
+use crate::{BlobRef, FitFiles, Hash, NodeId, Role, Time};
 
 /// A file that takes longer to fetch is copied by one peer at a time until the training is over, ms.
 const SLOW_FETCH_MS: u64 = 2_000;
@@ -164,7 +162,7 @@ impl QuickFit {
         for (id, member) in known.keepers().filter(|(_, member)| member.fit.is_computed) {
             *self.makers.entry(id) = member.fit.result;
         }
-        if !known.audits_enabled() {
+        if known.config().audit_percent == 0 {
             return;
         }
 
@@ -172,10 +170,12 @@ impl QuickFit {
         let Some(held) = self.files.result.or_else(|| offered.next()) else { return };
         self.is_doubted |= offered.any(|other| other != held);
 
-        let is_over = known.held_at(known.plan().steps).is_some() && !known.own().audits.is_open;
+        let is_over = known.held_at(known.plan().steps).is_some() && !known.own().checks.is_open;
         if is_over {
-            let is_vouched =
-                self.makers.iter().any(|(id, made)| *made == Some(held) && known.is_verified(*id));
+            let is_vouched = self
+                .makers
+                .iter()
+                .any(|(id, made)| *made == Some(held) && known.ledger().is_proven(*id));
             self.is_doubted |= !is_vouched;
         }
     }
@@ -190,14 +190,14 @@ impl QuickFit {
         all.map(|(id, _)| id).collect()
     }
 
-    /// The result with the most holders whose word counts. Of equals, the one that is here stays.
+    /// The result with the most holders that are not faulty. Of equals, the one that is here stays.
     fn best_offer(&self, known: &Known) -> Option<BlobRef> {
         let offered = known.members().iter().filter_map(|(_, member)| member.fit.result);
         let distinct: BTreeMap<_, _> = offered.map(|blob| ((blob.hash, blob.size), blob)).collect();
         let results = distinct.into_values().filter(|blob| blob.hash != self.inputs.hash);
         let supported = results.filter_map(|blob| {
             let holders = self.holders(blob, known);
-            let believed = holders.iter().filter(|id| known.takes_word_of(**id)).count();
+            let believed = holders.iter().filter(|id| !known.ledger().is_faulty(**id)).count();
             let counts = !holders.is_empty() && (believed > 0 || self.files.result.is_none());
             counts.then_some(((believed, Some(blob) == self.files.result, holders.len()), blob))
         });
@@ -273,6 +273,12 @@ impl QuickFit {
                 || self.source.is_some(),
         }
     }
+}
+
+/// Draws privately whether side work is checked, with a chance of `percent` / `others` percent, however small that is.
+fn is_drawn(seed: u64, piece: u64, percent: u64, others: u64) -> bool {
+    let draw = Hash::of(&[seed.to_le_bytes(), piece.to_le_bytes()].concat()).head();
+    draw % 100 * others + draw / 100 % others < percent
 }
 
 /// Whether this peer should fetch a file now, which is to have so many `replicas`.

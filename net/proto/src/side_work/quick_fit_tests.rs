@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::Config;
-use crate::Heartbeat;
 use crate::testing::{A, B, Scene, blob, by_chapter, chain, checkpoint, heartbeat};
+use crate::{Heartbeat, Scope, SideWork};
 
 struct Peer {
     scene: Scene,
@@ -27,11 +27,9 @@ impl Peer {
         }
     }
 
-    fn hear(&mut self, from: NodeId, files: FitFiles, evaluating: u64) {
-        self.scene.meet(
-            from,
-            Heartbeat { held: files.listed(from).collect(), evaluating, ..heartbeat() },
-        );
+    fn hear(&mut self, from: NodeId, fit: FitFiles, piece: Option<Piece>) {
+        let side_work = SideWork { piece, is_long: piece.is_some() };
+        self.scene.meet(from, Heartbeat { fit, side_work, ..heartbeat() });
     }
 
     fn settle(&mut self) -> FitView {
@@ -66,7 +64,7 @@ impl Peer {
 #[test]
 fn a_helper_copies_the_inputs_and_fits_when_the_first_machine_dies() {
     let mut peer = Peer::new(1, 0);
-    peer.hear(A, with_inputs(), Piece::Fit.number());
+    peer.hear(A, with_inputs(), Some(Piece::Fit));
     assert_eq!(peer.run(), with_inputs());
     peer.scene.known.depart(A);
     assert_eq!(peer.run(), made("true"));
@@ -75,7 +73,7 @@ fn a_helper_copies_the_inputs_and_fits_when_the_first_machine_dies() {
 #[test]
 fn a_lease_that_never_ends_costs_one_turn_after_the_training() {
     let mut peer = Peer::new(1, 0);
-    peer.hear(A, with_inputs(), Piece::Fit.number());
+    peer.hear(A, with_inputs(), Some(Piece::Fit));
     peer.run();
     peer.scene.wait(3_600_000);
     peer.end_training();
@@ -86,10 +84,10 @@ fn a_lease_that_never_ends_costs_one_turn_after_the_training() {
 
 #[test]
 fn a_false_result_falls_to_a_dispute_or_to_the_end_of_the_run() {
-    let causes: [fn(&mut Peer); 2] = [|peer| peer.hear(B, made("true"), 0), Peer::end_training];
+    let causes: [fn(&mut Peer); 2] = [|peer| peer.hear(B, made("true"), None), Peer::end_training];
     for cause in causes {
         let mut peer = Peer::new(1, 0);
-        peer.hear(A, made("false"), 0);
+        peer.hear(A, made("false"), None);
         assert_eq!(peer.run().result, Some(blob("false")));
         cause(&mut peer);
         assert!(peer.settle().is_open);
@@ -99,13 +97,13 @@ fn a_false_result_falls_to_a_dispute_or_to_the_end_of_the_run() {
 }
 
 #[test]
-fn a_verified_maker_is_audited_as_often_as_asked() {
+fn a_checked_maker_is_audited_as_often_as_asked() {
     let audits = |percent| {
         let is_audited = |seed: &u64| {
             let mut peer = Peer::new(percent, *seed);
-            peer.hear(A, made("true"), 0);
-            peer.scene.known.note_verdict(A, true);
+            peer.hear(A, made("true"), None);
             peer.end_training();
+            peer.scene.pass(Scope::whole(9));
             peer.run().is_computed
         };
         (0..200).filter(is_audited).count()
@@ -118,7 +116,7 @@ fn a_verified_maker_is_audited_as_often_as_asked() {
 fn the_machine_with_the_photos_takes_no_other_result() {
     let mut peer = Peer::new(0, 0);
     peer.fit.on_news(FitNews::Inputs { are_own: true }, &peer.scene.known, &mut peer.scene.out);
-    peer.hear(A, made("false"), 0);
+    peer.hear(A, made("false"), None);
     assert_eq!(peer.run(), made("true"));
 }
 
@@ -126,13 +124,13 @@ fn the_machine_with_the_photos_takes_no_other_result() {
 fn nonsense_and_withheld_files_do_not_keep_the_true_result_away() {
     for is_withheld in [false, true] {
         let mut peer = Peer::new(0, 0);
-        peer.hear(A, made("nonsense"), 0);
+        peer.hear(A, made("nonsense"), None);
         if is_withheld {
             assert_eq!(peer.settle().source, Some((blob("nonsense"), A)));
             peer.fit.not_delivered(blob("nonsense").hash, A, &peer.scene.known);
         }
         assert_eq!(peer.run().result, None);
-        peer.hear(B, made("true"), 0);
+        peer.hear(B, made("true"), None);
         assert_eq!(peer.run().result, Some(blob("true")));
         assert!(!peer.scene.out.holds(blob("nonsense").hash));
     }
@@ -144,11 +142,11 @@ fn a_weak_link_carries_the_photos_first_and_then_one_copy_at_a_time() {
     let files = FitFiles { result: Some(large), ..made("true") };
     let mut peer = Peer::new(0, 0);
     peer.scene.known.set_link(Some(400));
-    peer.hear(A, files, 0);
+    peer.hear(A, files, None);
     let before = NodeId([0; 32]);
-    peer.hear(before, FitFiles::default(), 0);
+    peer.hear(before, FitFiles::default(), None);
     assert_eq!(peer.run().result, None);
-    peer.hear(before, files, 0);
+    peer.hear(before, files, None);
     peer.scene.known.set_downloading(true);
     assert_eq!(peer.run().result, None);
     peer.scene.known.set_downloading(false);
@@ -169,9 +167,9 @@ fn a_peer_without_any_source_says_so_once() {
 #[test]
 fn a_result_that_never_arrives_holds_nothing_up() {
     let mut peer = Peer::new(1, 0);
-    peer.hear(A, FitFiles { inputs: None, ..made("false") }, 0);
+    peer.hear(A, FitFiles { inputs: None, ..made("false") }, None);
     assert_eq!(peer.settle().source, Some((blob("false"), A)));
-    peer.hear(B, made("true"), 0);
+    peer.hear(B, made("true"), None);
     assert_eq!(peer.settle().source, Some((blob("inputs"), B)));
     assert_eq!(peer.run(), made("true"));
 }

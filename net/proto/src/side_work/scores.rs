@@ -25,7 +25,7 @@ pub(crate) struct Scorer {
     under_way: Option<Vec<Hash>>,
     time_share: TimeShare,
     is_hurried: bool,
-    /// Whether a correction has invalidated the checkpoints being scored.
+    /// Whether a discard has invalidated the checkpoints being scored.
     is_void: bool,
     /// Epochs that this peer tried to score and could not.
     unscored: BTreeSet<u64>,
@@ -164,7 +164,7 @@ impl Scorer {
         out.broadcast(Message::Score(score));
     }
 
-    /// Voids the current score after a correction, because it may be false.
+    /// Voids the current score after a discard, because it may be false.
     pub(crate) fn roll_back(&mut self) {
         self.is_void = self.under_way.is_some();
         self.unscored.clear();
@@ -321,7 +321,7 @@ mod tests {
         let (mut scene, mut scoring) = scene();
         scene.meet(B, Heartbeat { speed: 2 * SPEED, ..heartbeat() });
         scene.hold(model(1));
-        scene.hear(A, Heartbeat { evaluating: 1, ..slow() });
+        scene.hear(A, Heartbeat { side_work: crate::testing::scoring(1), ..slow() });
         assert_eq!(asked(&mut scene, &mut scoring), None);
         scene.wait(LEASE_TURNS * SCORE_MS);
         assert_eq!(asked(&mut scene, &mut scoring), None, "it is B's turn");
@@ -333,7 +333,7 @@ mod tests {
     fn a_peer_that_says_that_it_scores_is_believed_for_a_while_but_not_at_the_end() {
         let (mut scene, mut scoring) = scene();
         scene.hold(model(1));
-        scene.hear(A, Heartbeat { evaluating: 1, ..slow() });
+        scene.hear(A, Heartbeat { side_work: crate::testing::scoring(1), ..slow() });
         assert_eq!(asked(&mut scene, &mut scoring), None);
         scene.wait(LEASE_TURNS * SCORE_MS - 1);
         assert_eq!(asked(&mut scene, &mut scoring), None);
@@ -341,7 +341,7 @@ mod tests {
         assert_eq!(asked(&mut scene, &mut scoring), Some(1));
         let (mut scene, mut scoring) = self::scene();
         scene.hold(model(10));
-        scene.hear(A, Heartbeat { evaluating: 10, ..slow() });
+        scene.hear(A, Heartbeat { side_work: crate::testing::scoring(10), ..slow() });
         assert_eq!(asked(&mut scene, &mut scoring), None, "it is A's turn");
         scene.wait(SCORE_MS);
         assert_eq!(asked(&mut scene, &mut scoring), Some(10), "the user waits");
@@ -418,7 +418,7 @@ mod tests {
         scene.hold(model(1));
         assert_eq!(asked(&mut scene, &mut scoring), Some(1));
         scene.hold(model(2));
-        scene.hear(A, Heartbeat { evaluating: 2, ..slow() });
+        scene.hear(A, Heartbeat { side_work: crate::testing::scoring(2), ..slow() });
         assert!(!hurries(&mut scene, &mut scoring), "A scores the second");
         assert_eq!(scoring.view(&scene.known).waiting, 0);
         scene.hold(model(3));
@@ -439,8 +439,14 @@ mod tests {
         let last = scene.known.plan().epochs();
         scene.known.share_last_score();
         assert_eq!(next_part(&scene.known), None, "alone");
-        scene.meet(A, Heartbeat { evaluating: last + 1, speed: 9, ..heartbeat() });
-        scene.meet(B, Heartbeat { evaluating: last + 6, speed: 2, ..heartbeat() });
+        scene.meet(
+            A,
+            Heartbeat { side_work: crate::testing::scoring(last + 1), speed: 9, ..heartbeat() },
+        );
+        scene.meet(
+            B,
+            Heartbeat { side_work: crate::testing::scoring(last + 6), speed: 2, ..heartbeat() },
+        );
         let mut order = Vec::new();
         scene.out.drain();
         while let Some(epoch) = next_part(&scene.known) {

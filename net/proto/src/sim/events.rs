@@ -29,8 +29,6 @@ pub(crate) enum Event {
     GiveUp { node: usize, token: u64 },
     /// The trainer of a node has done its current job.
     JobDone { node: usize },
-    /// A node has computed a chapter again.
-    Audited { node: usize, chapter: u64, made: (Vec<Vec<u8>>, Vec<Hash>) },
     /// A slice of the time that scoring an epoch takes is over.
     ScoringSlice { node: usize },
     /// The trainer of a node has benchmarked itself.
@@ -51,7 +49,6 @@ impl Event {
             | Self::Serve { node, .. }
             | Self::Answer { node, .. }
             | Self::GiveUp { node, .. }
-            | Self::Audited { node, .. }
             | Self::JobDone { node }
             | Self::ScoringSlice { node }
             | Self::Benchmarked { node }

@@ -72,6 +72,7 @@ const BATCH_RUN: usize = 7;
 const PROGRESS: usize = 4;
 const SCORE: usize = 10;
 const SPAN: usize = 35;
+const RECEIPT: usize = 2 * KEY + 76;
 const KEY: usize = 32;
 
 /// Bytes of a heartbeat with empty lists.
@@ -116,13 +117,16 @@ fn encoded_size(message: &Message) -> u64 {
         Message::Changes(list) => 2 + list.len() * CHANGE,
         Message::Merged { .. } => 1 + CHECKPOINT + CHANGE,
         Message::Score(_) => 1 + SCORE,
-        Message::Goodbye => 1,
+        Message::Goodbye | Message::Alive | Message::Posted => 1,
         Message::Request { shards, .. } => 12 + shards.len(),
-        Message::Announce(list) => 2 + list.len() * BATCH,
+        Message::Announce { batches, .. } => 3 + batches.len() * BATCH,
         Message::Provenance(list) => 2 + list.len() * SPAN,
-        Message::Corrected(correction) => {
-            5 + KEY + (correction.starts.len() + correction.ends.len()) * CHECKPOINT
+        Message::Receipt(_) => 1 + RECEIPT,
+        Message::LedgerWanted(counts) => 2 + counts.len() * (KEY + 1),
+        Message::Ledger { page, .. } => {
+            24 + page.tally.accounts.len() * (KEY + 10) + page.receipts.len() * RECEIPT
         }
+        Message::Call(list) => 2 + list.len() * KEY,
     };
     bytes as u64
 }

@@ -1,5 +1,6 @@
 //! The end of a simulated run: its measures, or the rule that did not hold.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::{Hash, ShardId, Time};
@@ -36,6 +37,8 @@ pub struct Report {
     pub ledger: Vec<Trained>,
     /// Cells that two machines trained on different data.
     pub rivals: u64,
+    /// The time at which the training ended, ms. The last checks follow.
+    pub trained_ms: u64,
     /// The time at which the last node had the model, ms.
     pub done_ms: u64,
     /// Events planned.
@@ -50,10 +53,12 @@ pub struct Report {
     pub epochs: u64,
     /// Epochs whose score some node knew.
     pub scored: u64,
-    /// Chapters that honest nodes recomputed in full.
+    /// Checks of all layers that sound nodes have done.
     pub checked: u64,
-    /// Chapters that honest nodes were due to check and did not.
-    pub unchecked: u64,
+    /// Their checks of the first layer.
+    pub probed: u64,
+    /// The machines that were named as faulty.
+    pub faulty: BTreeSet<usize>,
     /// Messages sent, counted once for each receiver.
     pub messages: u64,
     /// Blobs delivered.

@@ -36,14 +36,31 @@ pub struct Machine {
     pub config: Option<Config>,
     /// Whether its nodes are Byzantine: they deliver wrong bytes and send false messages.
     pub lies: bool,
-    /// Its chapters, from the third on, that are well-formed but false, per mille.
-    pub cheats: u64,
+    /// Its results that are well-formed but wrong, per mille.
+    pub errs: u64,
+    /// The first chapter in which it errs.
+    pub errs_from: u64,
+    /// Whether all its checks come out wrong.
+    pub checks_wrongly: bool,
 }
 
 impl Machine {
     /// An honest machine with an accurate clock.
     pub fn new(role: Role, speed: u64) -> Self {
-        Self { role, speed, clock_rate: 1_000, config: None, lies: false, cheats: 0 }
+        Self {
+            role,
+            speed,
+            clock_rate: 1_000,
+            config: None,
+            lies: false,
+            errs: 0,
+            errs_from: 0,
+            checks_wrongly: false,
+        }
+    }
+
+    pub(crate) fn is_faulty(&self) -> bool {
+        self.errs > 0 || self.checks_wrongly
     }
 }
 
@@ -144,7 +161,7 @@ impl Scenario {
 
     /// Whether some machine makes false chapters, so that others build on them until that is found out.
     pub(crate) fn has_cheats(&self) -> bool {
-        self.leaps || self.bluffs || self.machines.iter().any(|machine| machine.cheats > 0)
+        self.leaps || self.bluffs || self.machines.iter().any(Machine::is_faulty)
     }
 
     /// The slowest worker's speed, in millions of multiply-accumulates a second.
@@ -195,10 +212,12 @@ impl Scenario {
         let is_lossy = self.calm.loss + self.calm.stray > 0;
         let windows = self.plan.steps.div_ceil(self.narrowest());
         let repeats = 30 * windows * self.plan.layers.len() as u64 * self.config.retry_ms;
-        // Audits run next to training, and each bluffer may hold a chapter until it is overdue.
+        // Checks run next to training, and each bluffer may hold a chapter until it is overdue.
         let bluffers =
             self.machines.iter().filter(|machine| self.bluffs && machine.lies).count() as u64;
-        let checks = if self.config.audit_percent > 0 { 3 * alone + bluffers * 60_000 } else { 0 };
+        let checks = 3 * alone + bluffers * 60_000;
+        // All work of a faulty machine is done again, after three computations.
+        let checks = checks + if self.has_cheats() { 6 * alone } else { 0 };
         20_000 + checks + timers + scores + 3 * (alone + trips) + if is_lossy { repeats } else { 0 }
     }
 

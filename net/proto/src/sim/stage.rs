@@ -1,6 +1,5 @@
 //! The state that all parts of the simulator share: scenario, nodes, clock and ground truth.
 
-use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::sim::checks::facts::Facts;
@@ -19,8 +18,6 @@ pub(crate) struct Stage {
     pub(crate) nodes: Fleet,
     pub(crate) rng: Rng,
     pub(crate) trace: Trace,
-    /// The machines that attest each other's results unchecked.
-    pub(crate) accomplices: BTreeSet<usize>,
     /// Whether the faults are over.
     pub(crate) is_healed: bool,
 }
@@ -33,7 +30,6 @@ impl Stage {
             nodes: Fleet::default(),
             rng: Rng::new(scenario.seed, "world"),
             trace: Trace::new(trace),
-            accomplices: BTreeSet::new(),
             is_healed: false,
             scenario,
         }

@@ -111,14 +111,6 @@ impl World {
         Self { queue: Some(queue), ..self }
     }
 
-    /// Lets these machines attest each other's results unchecked. Those of them that cheat do so from their first result, in
-    /// every shard.
-    #[must_use]
-    pub fn with_accomplices(mut self, machines: &[usize]) -> Self {
-        self.shells.stage.accomplices.extend(machines);
-        self
-    }
-
     /// Runs the scenario to its end.
     ///
     /// # Errors
@@ -155,6 +147,7 @@ impl World {
             model: model_hash(&final_checks::model(stage).unwrap_or_default()),
             ledger: made.map_or_else(Vec::new, |_| final_checks::ledger(stage)),
             rivals: made.map_or(0, |made| made.rivals),
+            trained_ms: shells.trained_ms(),
             done_ms,
             events: stage.events.planned(),
             trained: shells.training.trained(),
@@ -163,7 +156,13 @@ impl World {
             epochs: plan.epochs(),
             scored: final_checks::scored(stage),
             checked: final_checks::audits(stage).map(|audits| audits.checked).sum(),
-            unchecked: final_checks::audits(stage).map(|audits| audits.unchecked).sum(),
+            probed: final_checks::audits(stage).map(|audits| audits.probed).sum(),
+            faulty: stage
+                .facts
+                .named
+                .iter()
+                .filter_map(|id| Some(stage.nodes[stage.nodes.number(*id)?].machine))
+                .collect(),
             messages: shells.transport.messages(),
             blobs: shells.transport.blobs(),
             terms: final_checks::terms(stage),
@@ -219,10 +218,10 @@ impl World {
                 return Err(self.unfinished("not done in time"));
             }
             let done = self.shells.stage.now();
-            let before = self.corrections();
+            let before = self.discards();
             self.run_until(done.after(AFTERWARDS_MS + longest), |_| false)?;
-            // A late correction opens the run again.
-            if self.corrections() == before || self.shells.stage.now() >= deadline {
+            // A late verdict opens the run again.
+            if self.discards() == before || self.shells.stage.now() >= deadline {
                 return final_checks::check(&self.shells.stage).map(|()| done.ms());
             }
         }
@@ -232,9 +231,9 @@ impl World {
         final_checks::is_settled(&self.shells.stage)
     }
 
-    /// The corrections that all nodes together have accepted.
-    fn corrections(&self) -> u64 {
-        self.shells.stage.nodes.iter().map(|node| node.corrections).sum()
+    /// The times that nodes have discarded work.
+    fn discards(&self) -> u64 {
+        self.shells.stage.nodes.iter().map(|node| node.discards).sum()
     }
 
     fn run_until(&mut self, end: Moment, done: impl Fn(&Self) -> bool) -> Result<(), String> {
@@ -278,9 +277,6 @@ impl World {
                 (node, transport.answer(stage, from, node, token, bytes))
             }
             Event::GiveUp { node, token } => (node, transport.give_up(stage, node, token)),
-            Event::Audited { node, chapter, made } => {
-                (node, Some(training::audited(stage, node, chapter, made)))
-            }
             Event::ScoringSlice { node } => (node, training::score_on(stage, node)?),
             Event::Benchmarked { node } => {
                 (node, stage.nodes[node].trainer.benchmark().map(Input::Speed))

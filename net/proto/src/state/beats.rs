@@ -77,10 +77,10 @@ impl State {
     pub(super) fn beat(&mut self, slow_ms: Option<u64>) {
         let calls = self.known.take_calls();
         if !calls.before_all.is_empty() {
-            self.outputs.push(Output::Broadcast(Message::call(&calls.before_all)));
+            self.outputs.push(Output::Broadcast(Message::Call(calls.before_all)));
         }
         for to in calls.directly {
-            self.outputs.push(Output::Send { to, message: Message::call(&[to]) });
+            self.outputs.push(Output::Send { to, message: Message::Call(vec![to]) });
         }
 
         let usual_ms = self.known.heartbeat_interval_ms();
@@ -106,7 +106,7 @@ impl State {
             return self.outputs.push(Output::Broadcast(heartbeat));
         }
         for to in self.known.members().watchers(self.known.me()) {
-            self.outputs.push(Output::Send { to, message: Message::sign_of_life() });
+            self.outputs.push(Output::Send { to, message: Message::Alive });
         }
     }
 

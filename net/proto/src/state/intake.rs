@@ -5,18 +5,15 @@ use std::collections::BTreeSet;
 use super::State;
 use crate::jobs::Answered;
 use crate::outbox::Signal;
+use crate::seal::ledger::MAX_PAGE;
 use crate::{
-    Checkpoint, Correction, Hash, Heartbeat, Input, Lease, MAX_LIST, Message, NodeId, Notice,
-    Output, Role, ShardId, speed_test_len,
+    Hash, Heartbeat, Input, Lease, MAX_LIST, Message, NodeId, Notice, Output, Page, Receipt, Role,
+    ShardId, speed_test_len,
 };
 
 const FALSE_BATCH: &str = "an activation batch of the wrong shape or with numbers out of range";
 
 const FALSE_BYTES: &str = "bytes that do not have the hash they were asked for by";
-
-const FALSE_WORK: &str = "a chapter that ends otherwise when it is computed again, and is shut out";
-
-const FALSE_CLAIM: &str = "the claim that a true chapter is false, and is shut out";
 
 impl State {
     pub(super) fn take_in(&mut self, input: Input) {
@@ -56,8 +53,8 @@ impl State {
                 known.unreadable(shard, step, out);
                 known.revoke_completion(step);
             }
-            Input::Audited { chapter, made } => {
-                self.auditor.audited(chapter, made, known, out);
+            Input::Checked { number, made } => {
+                self.checker.checked(number, made.as_ref(), known, out)
             }
             Input::Assembled => self.completion.assembled(),
             Input::Evaluated(score) => self.scoring.scored(score, known, out),
@@ -66,7 +63,13 @@ impl State {
                     self.timers.beat_now(known.now());
                 }
             }
-            Input::Restored(checkpoint) => self.on_restored(checkpoint),
+            Input::RestoredLedger(page) => {
+                known.learn_page(*page, &*self.signer);
+                // What was discarded or found before this start is no news.
+                known.follow_discards(out);
+                self.reported.clone_from(known.ledger().faulty());
+            }
+            Input::Restored(checkpoint) => known.restore(checkpoint, out),
             Input::Leave => {
                 known.leave();
                 self.timers.beat_now(known.now());
@@ -90,11 +93,10 @@ impl State {
             Signal::MadeChange(change) => {
                 known.made_change(change, out);
                 out.broadcast(Message::Changes(vec![change]));
+                known.retry_uncovered(out);
             }
             Signal::Merged(checkpoint, mean) => {
                 known.made_change(mean, out);
-                // An audit may wait for it, and must hold it before it is evicted as stale.
-                self.auditor.fetched(checkpoint.blob.hash, known.now(), out);
                 let accepted = known.checkpoints().at(checkpoint.shard, checkpoint.step);
                 // A copy is announced with the next heartbeat, like a fetched one. Federated results can have rivals, which peers
                 // must see soon.
@@ -125,34 +127,12 @@ impl State {
             Signal::Here(hash) => self.on_fetched(hash),
             Signal::Corrupt(hash) => self.on_lost(hash),
             Signal::FalseBatch(peer) => self.on_lie(peer, FALSE_BATCH),
-            Signal::Disputed(chapter, peer) => self.auditor.dispute(chapter, peer, known),
-            Signal::Unverified(peer, shard, chapter) => {
-                self.auditor.unverified(peer, shard, chapter, known, out);
-            }
-            Signal::Verdict(peer, is_right) => known.note_verdict(peer, is_right),
-            Signal::Attested(attestation) => {
-                known.attest(attestation);
-                self.timers.beat_now(known.now());
-            }
-            Signal::Recomputed(ends) => known.recomputed(&ends),
-            Signal::Corrected(correction) => self.roll_back(correction, true),
-            Signal::Believed(correction) => self.roll_back(correction, false),
-            Signal::Doubtful(peer) => {
-                if known.doubts(peer) {
-                    self.convict(peer, FALSE_WORK);
-                }
-            }
-            Signal::FalseClaim(peer) => self.convict(peer, FALSE_CLAIM),
+            Signal::Recompute(scope) => self.checker.want(scope),
+            Signal::Checked(receipt) => self.on_checked(receipt),
+            Signal::Uncovered(holder) => self.ledger_sync.ask(holder, known, out),
             Signal::Scored(score) => known.learn_score(score, out),
             Signal::Complete => known.complete(),
-        }
-    }
-
-    fn on_restored(&mut self, checkpoint: Checkpoint) {
-        self.known.note_restart();
-        self.known.restore(checkpoint, &mut self.out);
-        if self.known.held_at(checkpoint.step).is_some() {
-            self.auditor.restored(self.known.plan().chapter_ending(checkpoint.step) + 1);
+            Signal::Sealed => known.seal_model(),
         }
     }
 
@@ -174,17 +154,23 @@ impl State {
             return known.blame(from, "more bytes than anything in this run has", out);
         }
         let is_other = from != known.me() && message != Message::Goodbye;
-        if is_other && !known.admit(from) {
+        // Receipts are signed, and a barred peer may have the one that ends a dispute.
+        let is_evidence = matches!(
+            message,
+            Message::Receipt(_) | Message::LedgerWanted(_) | Message::Ledger { .. }
+        );
+        if is_other && !known.admit(from) && !is_evidence {
             return;
         }
 
-        if let Some(called) = message.called() {
-            return self.on_call(called);
-        }
-        if matches!(message, Message::Checkpoints(_) | Message::Changes(_) | Message::Merged { .. })
-        {
+        let has_results = matches!(
+            message,
+            Message::Checkpoints(_) | Message::Changes(_) | Message::Merged { .. }
+        );
+        if has_results {
             known.note_announcement(from);
         }
+        let version = known.ledger().version();
 
         match message {
             Message::Heartbeat(heartbeat) => self.on_heartbeat(from, heartbeat),
@@ -203,6 +189,7 @@ impl State {
                 known.learn_from(checkpoint, from, out);
                 known.learn_change(mean, from, out);
             }
+            Message::Score(_) | Message::Request { .. } if known.is_forked(from) => {}
             Message::Score(score) => known.learn_score(score, out),
             Message::Goodbye => {
                 if let Some(role) = known.depart(from) {
@@ -214,7 +201,8 @@ impl State {
                     self.on_request(from, reader, &shards, step, until);
                 }
             }
-            Message::Announce(mut batches) => {
+            Message::Announce { basis, .. } if basis != known.basis() => {}
+            Message::Announce { mut batches, .. } => {
                 batches.retain(|batch| known.accepts_batches(batch.shard, from));
                 known.announces(from, |shard| batches.iter().any(|batch| batch.shard == shard));
                 self.jobs.announced(from, &batches, known, out);
@@ -223,7 +211,17 @@ impl State {
                 let others = known.learn_merged_branches(spans, from);
                 known.learn_provenance(others);
             }
-            Message::Corrected(claim) => self.auditor.claimed(from, claim, known, out),
+            Message::Receipt(receipt) => {
+                known.learn_receipt(*receipt, &*self.signer);
+                self.follow_verdicts();
+            }
+            Message::LedgerWanted(counts) => self.ledger_sync.answer(from, counts, known, out),
+            Message::Ledger { page, digest } => self.on_ledger(from, *page, digest),
+            Message::Call(called) => self.on_call(called),
+            Message::Alive | Message::Posted => {}
+        }
+        if has_results || version != self.known.ledger().version() {
+            self.known.retry_uncovered(&mut self.out);
         }
     }
 
@@ -237,9 +235,9 @@ impl State {
         }
 
         self.merge_leases(from, &std::mem::take(&mut heartbeat.leases));
-        let held = heartbeat.held.clone();
+        let digest = heartbeat.ledger;
         self.known.learn_status(from, heartbeat, &mut self.out);
-        self.auditor.offered(from, &held, &self.known, &mut self.out);
+        self.ledger_sync.compare(from, digest, &self.known, &mut self.out);
     }
 
     /// Merges leases from a peer, or from this peer's own claims and hand-overs.
@@ -271,7 +269,7 @@ impl State {
                 starvation.on_request((shard, reader), step, known, out);
             }
         }
-        self.announcer.answer(from, &shards, &(step..until), out);
+        self.announcer.answer(from, &shards, &(step..until), known, out);
     }
 
     pub(super) fn on_gone(&mut self, peer: NodeId, role: Role, goodbye: bool) {
@@ -283,36 +281,40 @@ impl State {
         self.out.notify(Notice::PeerLeft { peer, role, goodbye });
     }
 
-    /// Rolls back to the true end of a false chapter, which is here if it was `computed` here.
-    fn roll_back(&mut self, correction: Correction, computed: bool) {
-        let Self { known, out, .. } = self;
-        let chapter = correction.chapter;
-        let against = correction.against;
-
-        self.jobs.roll_back(chapter, out);
-        self.scoring.roll_back();
-        self.auditor.roll_back(chapter, known, out);
-        known.roll_back(correction.clone(), computed, out);
-        out.notify(Notice::Corrected { chapter, against });
-        self.timers.beat_now(known.now());
-
-        if !computed {
-            return;
-        }
-        self.out.broadcast(Message::Corrected(correction));
-        if let Some(peer) = against
-            && peer != self.known.me()
-        {
-            self.convict(peer, FALSE_WORK);
-        }
+    fn on_checked(&mut self, mut receipt: Receipt) {
+        receipt.signature = self.signer.sign(receipt.statement(self.known.plan().run));
+        self.out.broadcast(Message::Receipt(Box::new(receipt.clone())));
+        self.known.learn_receipt(receipt, &*self.signer);
+        self.follow_verdicts();
     }
 
-    /// Excludes `peer` for a lie that was proved here.
-    fn convict(&mut self, peer: NodeId, reason: &'static str) {
-        self.known.convict(peer, reason, &mut self.out);
-        if let Some(role) = self.known.depart(peer) {
-            self.on_gone(peer, role, false);
+    fn on_ledger(&mut self, from: NodeId, page: Page, digest: u64) {
+        let before = self.known.ledger().receipts().len();
+        let is_full = page.receipts.len() == MAX_PAGE;
+        self.known.learn_page(page, &*self.signer);
+        self.follow_verdicts();
+        let has_more = is_full && self.known.ledger().receipts().len() > before;
+        self.ledger_sync.answered(from, digest, has_more, &self.known, &mut self.out);
+    }
+
+    /// Reports the machines that the ledger has just proved wrong, and rolls back the work that it has discarded.
+    fn follow_verdicts(&mut self) {
+        let Self { known, out, .. } = self;
+        for machine in Vec::from_iter(known.ledger().faulty() - &self.reported) {
+            self.reported.insert(machine);
+            out.notify(Notice::Faulty(machine));
+            known.pause(known.own().paused);
+            self.timers.beat_now(known.now());
         }
+
+        let Some(chapter) = known.follow_discards(out) else { return };
+        self.jobs.roll_back(chapter, known, out);
+        self.announcer.roll_back(out);
+        self.scoring.roll_back();
+        self.checker.roll_back(chapter, out);
+        self.ledger_sync.roll_back();
+        out.notify(Notice::Discarded { chapter });
+        self.timers.beat_now(known.now());
     }
 
     fn on_fetched(&mut self, hash: Hash) {
@@ -327,7 +329,6 @@ impl State {
         self.jobs.fetched(hash, &mut self.out);
         self.known.fetched(hash, &mut self.out);
         self.known.fetched_change(hash, &mut self.out);
-        self.auditor.fetched(hash, self.known.now(), &mut self.out);
         if let Some(fit) = &mut self.quick_fit {
             fit.fetched(hash, &mut self.out);
         }
@@ -340,7 +341,6 @@ impl State {
     fn on_fetch_failed(&mut self, hash: Hash, from: NodeId) {
         self.fetcher.failed(hash, from, self.known.now());
         self.jobs.not_delivered(hash, from);
-        self.auditor.not_delivered(hash, from);
         if let Some(fit) = &mut self.quick_fit {
             fit.not_delivered(hash, from, &self.known);
         }
@@ -363,13 +363,12 @@ impl State {
         known.lose_change(hash, known.me(), out);
         let steps = known.lost(hash, out);
         self.scoring.lost(hash, &steps, known, out);
-        self.auditor.lost(hash, out);
+        self.checker.lost(hash, out);
     }
 
     /// Ends the run after an overflow, unless another peer's result may be the cause.
     fn on_diverged(&mut self, step: u64) {
-        if !self.known.distrust_start(step, &mut self.out) && !self.auditor.is_probing(&self.known)
-        {
+        if !self.known.distrust_start(step, &mut self.out) && !self.known.awaits_verdict() {
             self.out.push(Output::Diverged);
         }
     }

@@ -6,10 +6,9 @@
 mod beats;
 mod intake;
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use self::beats::Beats;
-use crate::audit::auditor::Auditor;
 use crate::flow::announcements::Announcer;
 use crate::flow::flow_control::FlowControl;
 use crate::flow::starvation::Starvation;
@@ -22,13 +21,14 @@ use crate::outbox::{Effect, Outbox};
 use crate::placement::Placer;
 use crate::replication::checkpoint_eviction;
 use crate::replication::fetches::Fetcher;
-use crate::requests::MachineKey;
+use crate::seal::checker::Checker;
+use crate::seal::sync::LedgerSync;
 use crate::side_work::quick_fit::{FitCommand, FitNews, QuickFit};
 use crate::side_work::scores::Scorer;
 use crate::timers::Timers;
 use crate::{
-    BlobRef, Config, Hash, Input, Message, NodeId, Output, Role, RunPlan, Snapshot, Time,
-    WholeChapter,
+    BlobRef, Config, Input, Message, NodeId, Output, Role, RunPlan, Seal, Signer, Snapshot, Time,
+    Unkeyed, WholeChapter,
 };
 
 /// One peer's view of a run, and its share in it.
@@ -38,7 +38,7 @@ use crate::{
 /// 1. Create it with [`with_plan`](Self::with_plan).
 /// 2. Turn on the optional behaviour that the shell supports, such as [`measure_link`](Self::measure_link),
 ///    [`share_last_score`](Self::share_last_score) and [`queue_short_steps`](Self::queue_short_steps).
-/// 3. Pass each checkpoint that is already on disk to [`handle`](Self::handle), as [`Input::Restored`].
+/// 3. Pass what is already on disk to [`handle`](Self::handle), as [`Input::RestoredLedger`] and [`Input::Restored`].
 /// 4. Call `handle` for every event, and carry out its outputs in order. The answer to an output is a later input.
 /// 5. After each call, ask [`next_wakeup`](Self::next_wakeup), and pass [`Input::Wakeup`] at that time.
 /// 6. Stop at [`Output::Finished`]. To get there before the run's end, pass [`Input::Leave`].
@@ -56,7 +56,13 @@ pub struct State {
     fetcher: Fetcher,
     scoring: Scorer,
     quick_fit: Option<QuickFit>,
-    auditor: Auditor,
+    checker: Checker,
+    ledger_sync: LedgerSync,
+    signer: Box<dyn Signer>,
+    /// The ledger's version and the number of its receipts, when it was last given to the shell to keep.
+    kept_ledger: (u64, usize),
+    /// The faulty machines that the user was told of.
+    reported: BTreeSet<NodeId>,
     completion: Completion,
     timers: Timers,
     beats: Beats,
@@ -83,7 +89,11 @@ impl State {
             fetcher: Fetcher::new(now),
             scoring: Scorer::default(),
             quick_fit: None,
-            auditor: Auditor::default(),
+            checker: Checker::default(),
+            ledger_sync: LedgerSync::default(),
+            signer: Box::new(Unkeyed),
+            kept_ledger: (0, 0),
+            reported: BTreeSet::new(),
             completion: Completion::default(),
             timers: Timers::new(now),
             beats: Beats::default(),
@@ -113,6 +123,7 @@ impl State {
             // Settling costs more than a message, so it is done once for all of them.
             let said = self.out.take_loopback();
             if said.is_empty() {
+                self.keep_ledger();
                 return std::mem::take(&mut self.outputs);
             }
             for message in said {
@@ -123,13 +134,20 @@ impl State {
         }
     }
 
+    /// Puts the ledger's changes before all other outputs, so that no stored checkpoint is ever uncovered.
+    fn keep_ledger(&mut self) {
+        let ledger = self.known.ledger();
+        let (version, receipts) = self.kept_ledger;
+        if version != ledger.version() {
+            self.outputs.insert(0, Output::KeepLedger(Box::new(ledger.page_from(receipts))));
+            self.kept_ledger = (ledger.version(), ledger.receipts().len());
+        }
+    }
+
     /// Whether `input` can give a duty work even if it adds no knowledge.
     fn is_for_duty(&self, input: &Input) -> bool {
         if let Input::Received { message, .. } = input {
-            matches!(
-                message,
-                Message::Request { .. } | Message::Announce(_) | Message::Corrected(_)
-            ) || message.called().is_some()
+            matches!(message, Message::Request { .. } | Message::Announce { .. } | Message::Call(_))
         } else if let Input::Trained { checkpoint: None, .. } = input {
             // Only its own job reads a step inside a branch.
             !self.known.plan().is_by_chapter()
@@ -146,6 +164,11 @@ impl State {
     /// This peer's knowledge now.
     pub fn snapshot(&self) -> Snapshot {
         Snapshot::of(&self.known)
+    }
+
+    /// The seal of the model of the last [`Notice::Complete`](crate::Notice::Complete), unless that was retracted.
+    pub fn seal(&self) -> Option<Seal> {
+        self.known.seal()
     }
 
     /// Runs each duty once.
@@ -170,6 +193,7 @@ impl State {
             self.timers.beat_now(self.known.now());
         }
         self.known.update();
+        self.known.publish_check_starts(self.checker.starts(&self.known));
 
         // The jobs decide which checkpoints are still needed, and which batches to request.
         self.settle_training();
@@ -179,10 +203,10 @@ impl State {
         self.known.publish_lacking(self.flow_control.view());
         self.absorb();
 
-        // Jobs, audits and the fit have to name the blobs that they lack before the fetcher ranks them.
+        // Jobs, checks and the fit have to name the blobs that they lack before the fetcher ranks them.
         let had_long_side_work = self.known.has_long_side_work(self.known.me());
-        self.auditor.settle(&self.known, &mut self.out);
-        self.known.publish_audits(self.auditor.view(&self.known));
+        self.checker.settle(&self.known, &mut self.out);
+        self.known.publish_checks(self.checker.view(&self.known));
         self.absorb();
         self.settle_fit();
         self.fetcher.settle(&self.known, &mut self.out);
@@ -198,7 +222,7 @@ impl State {
         self.jobs.hand_out(&self.known, &mut self.out);
         self.absorb();
 
-        // A peer's turn to score depends on its jobs, audits and fit.
+        // A peer's turn to score depends on its jobs, check and fit.
         self.scoring.settle(&self.known, &mut self.out);
         self.known.publish_scoring(self.scoring.view(&self.known));
         let has_long_side_work = self.known.has_long_side_work(self.known.me());
@@ -218,7 +242,7 @@ impl State {
     fn settle_training(&mut self) {
         // A whole chapter replaces all leases and jobs.
         if self.whole_chapters.settle(&self.known, &mut self.out) {
-            self.jobs.roll_back(0, &mut self.out);
+            self.jobs.roll_back(0, &self.known, &mut self.out);
             self.absorb();
         }
         self.known.publish_whole_chapter(self.whole_chapters.is_busy());
@@ -366,33 +390,23 @@ impl State {
         crate::placement::pace::paces(&self.known)
     }
 
-    /// Spares `peer` the check of its first result, because it is a process that the same command started.
-    pub fn vouch_for(&mut self, peer: NodeId) {
-        self.known.note_verdict(peer, true);
+    /// From now on receipts are signed and verified with this key. Call it before any input.
+    pub fn sign_with(&mut self, signer: Box<dyn Signer>) {
+        if let Some(machine) = signer.machine() {
+            self.known.set_machine(machine);
+        }
+        self.signer = signer;
     }
 
-    /// The machines of all connected peers, so that one that restarts stays verified.
-    #[doc(hidden)]
-    pub fn note_machines(&mut self, connected: &BTreeMap<NodeId, MachineKey>) {
-        self.known.note_machines(connected);
+    /// Other nodes use this machine's processor too, so this one checks nothing unasked.
+    pub fn share_processor(&mut self) {
+        self.checker.share_processor();
     }
 
-    /// The branches that the current audit or probe need not train again, because this peer trained them. Each has
-    /// its changes by shard, which are in the store.
-    pub fn own_branches(&self) -> Vec<(u16, Vec<Hash>)> {
-        self.auditor.own_branches()
-    }
-
-    /// The one branch that the current audit or probe needs, if it checks a peer's first result. The shell may then answer
-    /// with the changes of that branch alone, and no ends.
-    pub fn audited_branch(&self) -> Option<u16> {
-        self.auditor.audited_branch()
-    }
-
-    /// Whether the current audit should get only the time in which there is nothing to train.
+    /// Whether the current check should get only the time in which there is nothing to train.
     /// The answer can change with every input.
-    pub fn audit_yields_to_training(&self) -> bool {
-        self.auditor.yields_to_training(&self.known)
+    pub fn check_yields_to_training(&self) -> bool {
+        self.checker.yields_to_training(&self.known)
     }
 
     /// The run is complete only with a quick model, which peers fit from the file `inputs`.

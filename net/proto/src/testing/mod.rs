@@ -2,15 +2,15 @@
 //!
 //! Rule: a scene uses only the entry points of a real run, so that it cannot reach impossible states.
 
-use crate::audit::parents_digest;
 use crate::fake::shell::done;
 use crate::known::Known;
 use crate::known::own::{BatchesView, JobStatus, JobsView, Phase};
-use crate::message::Attestation;
 use crate::outbox::{Outbox, Signal};
+use crate::seal::parents_digest;
 use crate::{
     BatchRun, BlobRef, Change, Checkpoint, Config, Hash, Heartbeat, Input, Lease, NodeId, Notice,
-    Output, Placement, Role, RunPlan, Score, ShardId, Task, Term, Time,
+    Outcome, Output, OwnWork, Page, Piece, Placement, Receipt, Role, RunPlan, Scope, Score,
+    ShardId, SideWork, Signer, Tally, Task, Term, Time, Unkeyed,
 };
 
 pub(crate) const ME: NodeId = NodeId([1; 32]);
@@ -100,19 +100,42 @@ pub(crate) fn other_change(chapter: u64, shard: u16, branch: Option<u16>, by: No
     Change { blob, by, ..change(chapter, shard, branch) }
 }
 
-/// A witness's word that the first shard of a branch, as `peer` made it, is right.
-pub(crate) fn attestation(peer: NodeId, chapter: u64, branch: u16) -> Attestation {
-    let Change { shard, branch, blob, .. } = change(chapter, 0, Some(branch));
-    Attestation { peer, chapter, shard, branch, hash: blob.hash }
-}
-
 /// The changes of all `branches` of `chapter` in `shard`.
 pub(crate) fn all_changes(chapter: u64, shard: u16, branches: u16) -> Vec<Change> {
     (0..branches).map(|branch| change(chapter, shard, Some(branch))).collect()
 }
 
+/// The first receipt of `checker`, which has found equal bytes in the work of others. It is not signed.
+pub(crate) fn receipt(checker: NodeId, scope: Scope) -> Receipt {
+    Receipt {
+        checker,
+        machine: checker.0,
+        number: 0,
+        scope,
+        basis: 0,
+        outcome: Outcome::Equal,
+        comparison: None,
+        own_work: OwnWork::Absent,
+        signature: Vec::new(),
+    }
+}
+
+pub(crate) fn signed(receipt: Receipt) -> Receipt {
+    Receipt { signature: Unkeyed.sign(receipt.statement(Hash([0; 32]))), ..receipt }
+}
+
+/// A ledger that covers the whole run, so that any checkpoint is accepted.
+pub(crate) fn covering(plan: &RunPlan) -> Page {
+    let tally = Tally { covered: vec![plan.steps; plan.shard_count()], ..Tally::default() };
+    Page { tally, receipts: Vec::new() }
+}
+
 pub(crate) fn run_of(shard: u16, from: u64, until: u64) -> BatchRun {
     BatchRun { shard: ShardId(shard), from, until }
+}
+
+pub(crate) fn scoring(epoch: u64) -> SideWork {
+    SideWork { piece: Some(Piece::Score(epoch)), is_long: false }
 }
 
 pub(crate) fn score(epoch: u64) -> Score {
@@ -152,7 +175,9 @@ impl Scene {
     }
 
     pub(crate) fn with(role: Role, plan: RunPlan, config: Config) -> Self {
+        let page = covering(&plan);
         let mut known = Known::new(ME, role, plan, config, Time(0));
+        known.learn_page(page, &Unkeyed);
         known.set_speed(SPEED);
         let mut scene = Self { known, out: Outbox::new(ME), beats: 0 };
         scene.at(SETTLED);
@@ -233,6 +258,13 @@ impl Scene {
             self.out.hold(change.blob.hash);
             self.known.made_change(change, &mut self.out);
         }
+    }
+
+    /// B has recomputed `scope`, with equal bytes.
+    pub(crate) fn pass(&mut self, scope: Scope) {
+        let number = self.known.ledger().counts().get(&B).copied().unwrap_or(0);
+        let receipt = signed(Receipt { number, ..receipt(B, scope) });
+        self.known.learn_receipt(receipt, &Unkeyed);
     }
 
     /// This peer has these jobs and no others.

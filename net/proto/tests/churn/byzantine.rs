@@ -68,33 +68,14 @@ fn stolen_leases_do_not_stop_the_run() {
     });
 }
 
-/// A run in which one machine makes some of its chapters false from the third on, and all others compute
-/// `percent` of others' chapters again.
-fn cheated(seed: u64, percent: u64) -> Scenario {
-    let rng = &mut draws(seed);
-    let plan = drawn(seed, 1).plan;
-    let plan =
-        RunPlan { placement: Placement::AllLayers, feedback: false, refreshed: false, ..plan };
-    let merged = plan.merged || plan.branches > 1;
-    let workers = rng.between(3, 6);
-    let mut scenario = Scenario::quiet(seed, RunPlan { merged, ..plan }, workers as usize);
-    scenario.machines[rng.below(workers) as usize].cheats = 300;
-    audited(scenario, percent)
-}
-
 /// `scenario`, with this share of audits.
-fn audited(mut scenario: Scenario, audit_percent: u64) -> Scenario {
+pub(crate) fn audited(mut scenario: Scenario, audit_percent: u64) -> Scenario {
     let default = scenario.config.clone();
     for machine in &mut scenario.machines {
         let config = machine.config.take().unwrap_or_else(|| default.clone());
         machine.config = Some(Config { audit_percent, ..config });
     }
     scenario
-}
-
-#[test]
-fn false_work_is_undone_where_all_is_checked() {
-    each("false_work_is_undone_where_all_is_checked", 60, |seed| cheated(seed, AUDIT_ALL));
 }
 
 /// Whatever happens to honest machines, their work is the same when it is computed again.
@@ -104,7 +85,6 @@ fn no_audit_accuses_an_honest_peer() {
         let rng = &mut draws(seed);
         let workers = rng.between(2, 5) as usize;
         let mut scenario = drawn(seed, workers);
-        scenario.plan.placement = Placement::AllLayers;
         for _ in 0..rng.between(0, 4) {
             scenario = any_fault(scenario, rng);
         }
@@ -165,10 +145,8 @@ fn peers_that_train_nothing_spoil_nothing() {
 }
 
 #[test]
-fn results_without_a_lease_are_ignored_in_every_placement() {
-    each("results_without_a_lease_are_ignored_in_every_placement", 40, |seed| {
-        bluffed(seed, drawn(seed, 1).plan, 5)
-    });
+fn bluffs_are_found_in_every_placement() {
+    each("bluffs_are_found_in_every_placement", 40, |seed| bluffed(seed, drawn(seed, 1).plan, 5));
 }
 
 #[test]

@@ -1,14 +1,14 @@
-//! Rooms in which most peers take the word of witnesses.
+//! Rooms in which each peer does only a few of the checks.
 
 use std::rc::Rc;
 
+use ffp2p_proto::Message;
 use ffp2p_proto::sim::{Fault, Scenario, Sent, Tap, When, World};
-use ffp2p_proto::{Config, Message};
 
 use crate::promises::run;
-use crate::support::{all_return, any_fault, draws, each, each_world, late};
+use crate::support::{all_return, any_fault, draws, each, late};
 
-/// The most first results that one node has checked, by its heartbeats.
+/// The most first and last results that one node has checked, by its heartbeats.
 fn most_probes(mut scenario: Scenario) -> u64 {
     let tap = Tap::default();
     scenario.tap = Some(Rc::clone(&tap));
@@ -39,35 +39,18 @@ fn a_latecomer_checks_few_of_the_peers_that_it_finds() {
     assert!((1..=4).contains(&most), "a node has checked {most}");
 }
 
-/// Makes this many machines lie from their first result. They believe everybody, so that they correct nothing.
-fn with_liars(mut scenario: Scenario, count: usize) -> Scenario {
-    for machine in &mut scenario.machines[..count] {
-        machine.cheats = 1_000;
-        machine.config = Some(Config::default());
-    }
-    scenario
-}
-
 #[test]
-fn liars_that_attest_each_other_are_found() {
-    each_world("liars_that_attest_each_other_are_found", 20, |seed, lines| {
+fn many_faulty_machines_are_all_found() {
+    each("many_faulty_machines_are_all_found", 20, |seed| {
         let rng = &mut draws(seed);
-        let liars = rng.between(2, 6) as usize;
-        let nodes = liars + rng.between(2, 8) as usize;
-        let mut scenario = with_liars(run(seed, nodes, (5, 4), rng.between(1, 8) as u16), liars);
+        let faulty = rng.between(2, 6) as usize;
+        let nodes = faulty + rng.between(2, 8) as usize;
+        let mut scenario = run(seed, nodes, (5, 4), rng.between(1, 8) as u16);
+        for machine in &mut scenario.machines[..faulty] {
+            machine.errs = 1_000;
+        }
         scenario.config.exit_when_done = rng.hit(500);
-        World::new(scenario, lines).with_accomplices(&Vec::from_iter(0..liars))
-    });
-}
-
-/// The second witness recomputes the result, whatever the first one says.
-#[test]
-fn a_liar_is_found_although_a_verified_peer_attests_it() {
-    each_world("a_liar_is_found_although_a_verified_peer_attests_it", 20, |seed, lines| {
-        let nodes = draws(seed).between(4, 10) as usize;
-        let mut scenario = with_liars(run(seed, nodes, (6, 4), 8), 1);
-        let (_, start) = scenario.schedule.remove(0);
-        World::new(scenario.then(When::Done(300), start), lines).with_accomplices(&[0, 1])
+        scenario
     });
 }
 

@@ -7,6 +7,7 @@
 mod byzantine;
 mod chapters;
 mod faults;
+mod faulty;
 mod federated;
 mod large_rooms;
 mod pauses;

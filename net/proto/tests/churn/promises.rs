@@ -44,8 +44,9 @@ fn audits_that_take_minutes_check_every_chapter() {
         scenario.config.audit_percent = AUDIT_ALL;
         scenario
     });
-    runs.check("each node checks all", |_, report| {
-        (report.checked, report.unchecked) == (3 * 6, 0)
+    // After the training, the third machine may repeat a check that is under way.
+    runs.check("each chapter is checked about twice", |_, report| {
+        (6..=2 * 6 + 1).contains(&report.checked)
     });
 }
 
@@ -56,8 +57,8 @@ fn audits_that_fall_behind_check_every_chapter() {
         scenario.config.audit_percent = AUDIT_ALL;
         scenario
     });
-    runs.check("each node checks all", |_, report| {
-        (report.checked, report.unchecked) == (4 * 150, 0)
+    runs.check("each chapter is checked about twice", |_, report| {
+        (150..=2 * 150 + 15).contains(&report.checked)
     });
 }
 
@@ -72,8 +73,8 @@ fn eight_machines_check_their_share() {
         }
         scenario
     });
-    runs.check("about 5 % are checked", |_, report| {
-        (8..=30).contains(&report.checked) && report.unchecked == 0
+    runs.check("about 5 % of the branches are checked", |_, report| {
+        (4 * 8..=4 * 30).contains(&(report.checked + report.probed))
     });
     runs.repeat_at_most(|report| (report.steps - 1) / 10);
 }
@@ -145,7 +146,6 @@ fn sixteen_machines_on_a_narrow_link_beat_one() {
         scenario.calm.bytes_per_ms = 2_500;
         scenario
     });
-    runs.check("no audit is left out", |_, report| report.unchecked == 0);
     runs.at_most("milliseconds", |report| report.done_ms, |_| 8 * 60_000 - 1);
     runs.repeat_at_most(|report| (report.steps - 1) / 4);
 }

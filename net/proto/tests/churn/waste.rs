@@ -89,7 +89,8 @@ fn any_two_of_four_resume_from_the_last_chapters() {
     runs.repeat_in_all_at_most(count * CHAPTER * plan.shard_count() as u64);
 }
 
-/// A fifth machine gets all its shards at one chapter's end, and makes up for that interruption.
+/// A fifth machine gets all its shards at one chapter's end, and makes up for that interruption. The checks at the end take
+/// one machine's time for a chapter, however many machines there are.
 #[test]
 #[ignore = "long: run by .ci/run"]
 fn a_newcomer_soon_makes_a_run_faster() {
@@ -99,7 +100,7 @@ fn a_newcomer_soon_makes_a_run_faster() {
     let plan = RunPlan { feedback: false, refreshed: false, branches: 1, merged: false, ..plan };
     let run = |seed| Scenario::quiet(seed, plan.clone(), 4);
     let done = |scenario: &dyn Fn(u64) -> Scenario| {
-        each("a_newcomer_soon_makes_a_run_faster", 1, scenario).measure(|report| report.done_ms)
+        each("a_newcomer_soon_makes_a_run_faster", 1, scenario).measure(|report| report.trained_ms)
     };
     let four = done(&run);
     let five = done(&|seed| late(run(seed), 333, 100));

@@ -5,7 +5,7 @@ mod run_selection;
 mod running;
 
 use ffp2p_proto::Config;
-pub(super) use running::{HAS_SIBLINGS, SIBLING};
+pub(super) use running::HAS_SIBLINGS;
 
 use self::frontend::Terminal;
 use super::shared::{

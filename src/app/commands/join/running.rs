@@ -1,12 +1,11 @@
 //! Runs a node under the control of signals, and of the program that started this one.
 
 use std::{
-    io::{self, BufRead as _, Read as _, Write as _},
+    io::{self, BufRead as _, Read as _},
     ops::ControlFlow,
     thread,
 };
 
-use ffp2p_proto::NodeId;
 use tokio::sync::mpsc;
 
 use crate::{
@@ -49,12 +48,10 @@ pub(super) async fn run_node(
 
     let reading = if leave_on_eof {
         let control = control.clone();
-        let siblings = node.siblings();
         if std::env::var_os(HAS_SIBLINGS).is_some() {
-            // Events have only the start of a key. If this fails, the others verify this node.
-            let _ = writeln!(io::stderr(), "{SIBLING}{}", node.net().id().to_hex());
+            node.share_processor();
         }
-        Some(thread::spawn(move || wait_for_eof(&control, &siblings)))
+        Some(thread::spawn(move || wait_for_eof(&control)))
     } else {
         None
     };
@@ -84,24 +81,16 @@ pub(super) async fn run_node(
     }
 }
 
-/// A node of `up` writes this and its key to standard error. `up` passes the line on to all its nodes.
-pub(in crate::app::commands) const SIBLING: &str = "sibling ";
-
 /// The environment variable that `up` sets for its nodes.
 pub(in crate::app::commands) const HAS_SIBLINGS: &str = "FFP2P_HAS_SIBLINGS";
 
 const MAX_LINE: u64 = 128;
 
 /// The program that started this node is gone when standard input ends.
-fn wait_for_eof(control: &mpsc::Sender<Control>, siblings: &mpsc::Sender<NodeId>) {
+fn wait_for_eof(control: &mpsc::Sender<Control>) {
     let mut input = io::stdin().lock();
     let mut line = Vec::new();
     while input.by_ref().take(MAX_LINE).read_until(b'\n', &mut line).is_ok_and(|read| read > 0) {
-        let key = str::from_utf8(&line).ok().and_then(|text| text.trim_end().strip_prefix(SIBLING));
-        if let Some(key) = key.and_then(ffp2p_proto::Hash::from_hex) {
-            // Fails only once the node has ended.
-            let _ = siblings.blocking_send(NodeId(key.0));
-        }
         if line.trim_ascii_end() == GO.as_bytes() && !Env::process().is_paused() {
             let _ = control.blocking_send(Control::Resume);
         }

@@ -186,7 +186,7 @@ fn from_store(
 ) -> Result<Model, CommandError> {
     let (spec, stores) = run_in_store(dir, args.run.as_deref())?;
     check_out(out_file(args), &spec, args.which)?;
-    let model = assemble(Env::process(), &spec, &stores, args.now, args.which)?;
+    let (model, sealing) = assemble(Env::process(), &spec, &stores, args.now, args.which)?;
     // Scripts read a single object here.
     if !args.json {
         note(
@@ -196,6 +196,7 @@ fn from_store(
                 format!("run {} as kept in {}", spec.run_id().short(), shown_path(dir)),
             ),
         );
+        sealing.tell(sink);
     }
     Ok(model)
 }

@@ -16,12 +16,20 @@ use crate::{
     },
     backbone::{HubFile, initial_weights},
     data::{BackboneId, Column, counted, kind_of, listed_names, rounded},
+    env::Env,
+    events::checks::Checks,
     events::{report_parts::Trainer, reports::Report},
     ff::Target,
     model::{Model, Trainers, report::weights::WeightTiles, trainers},
     spec::{Setting, Spec, has_listed_samples, name_of, typed_settings},
+    store::{
+        Disk,
+        kept::{assembly::stored_seal, catalogue::Catalogue},
+    },
     text::{megabytes, shown, shown_path, thousands},
 };
+
+const NO_SEAL: &str = "none on this machine; `ffp2p verify` checks the whole model";
 
 const NAME_WIDTH: usize = 10;
 
@@ -41,15 +49,30 @@ pub(crate) fn run(args: InspectArgs) -> Result<(), CommandError> {
     if let Some(picture) = &args.weights {
         draw_weights(&model, picture)?;
     }
+    let seal = seal_of(&model);
     if args.json {
-        line(&report(&model, trained.as_deref()).to_json());
+        line(&report(&model, seal, trained.as_deref()).to_json());
     } else {
         describe(&model);
+        field("seal", &seal.map_or(NO_SEAL.to_owned(), |checks| checks.to_string()));
         for (at, layer) in trained.iter().flatten().enumerate() {
             field(&format!("layer {at}"), &trainers_as_text(layer));
         }
     }
     Ok(())
+}
+
+/// What the model's seal says, if one of this machine's stores has it.
+fn seal_of(model: &Model) -> Option<Checks> {
+    let catalogue = Catalogue::of(Env::process());
+    let state = catalogue.state();
+    let run = model.spec.run_id();
+    let index = catalogue.read();
+    let entries = index.runs().filter(|entry| entry.run == run);
+    let mut stores = Disk::stores(&state.folder_of(&run.to_string()));
+    stores.extend(entries.flat_map(|entry| entry.stores(&state)));
+    let sealed = stored_seal(&model.spec, &stores).filter(|it| it.model == model.hash())?;
+    Some(Checks::of(&sealed.seal, &model.spec.run_plan()))
 }
 
 fn draw_weights(model: &Model, picture: &Path) -> Result<(), CommandError> {
@@ -78,7 +101,7 @@ fn weights(model: &Model) -> u64 {
     model.tensors().iter().map(|tensor| tensor.data.len() as u64).sum()
 }
 
-fn report(model: &Model, trained: Option<&[Trainers]>) -> Report {
+fn report(model: &Model, seal: Option<Checks>, trained: Option<&[Trainers]>) -> Report {
     let spec = &model.spec;
     let form = &model.spec.form;
     let trainer =
@@ -106,6 +129,7 @@ fn report(model: &Model, trained: Option<&[Trainers]>) -> Report {
         backbone: spec.pretrained_weights().map(|backbone| backbone.hash().to_owned()),
         quick_percent: model.quick_member().map(|quick| quick.percent()),
         drawn: spec.background().in_words().map(|[learnt, _]| learnt),
+        seal,
         trained_by: trained
             .map(|all| all.iter().map(|layer| layer.iter().map(trainer).collect()).collect()),
     }

@@ -13,7 +13,7 @@ use crate::{
         child_process::{self, ChildProcess, SECRET_VARIABLE},
         cli::{NetworkArgs, NodeArgs},
         commands::{
-            join::{HAS_SIBLINGS, SIBLING},
+            join::HAS_SIBLINGS,
             shared::{error::CommandError, event_sinks::PREPARED_VARIABLE},
         },
     },
@@ -73,19 +73,7 @@ impl Nodes {
 
     /// The next output of any node. `None` before all nodes have ended means that a reader has panicked.
     pub(super) async fn next(&mut self) -> Option<Output> {
-        loop {
-            let output = self.output.recv().await?;
-            if let Output::Line(line) = &output
-                && line.starts_with(SIBLING)
-            {
-                // Nodes need not verify one whose key they were given. All these lines together fit into a pipe.
-                for node in &mut self.children {
-                    node.send_line(line.trim_end());
-                }
-            } else {
-                return Some(output);
-            }
-        }
+        self.output.recv().await
     }
 
     pub(super) fn leave(&mut self) {

@@ -43,8 +43,8 @@ function figures(state, live) {
   }
   const named = state.machines.filter((machine) => machine.state !== 'earlier').length;
   if (state.phase === 'done' && named > 0) all.push([named === 1 ? 'machine took part' : 'machines took part', `${named}`]);
-  const audits = (kind) => [...state.audits.values()].reduce((sum, counts) => sum + counts[kind], 0);
-  if (audits('checked') + audits('unchecked') > 0) all.push([`audits done, ${audits('unchecked')} missed`, `${audits('checked')}`]);
+  const audits = [...state.audits.values()].reduce((sum, { checked, probed }) => sum + checked + probed, 0);
+  if (audits > 0) all.push(['audits done', `${audits}`]);
   return all;
 }
 

@@ -282,7 +282,7 @@ const HANDLERS = {
     state.speedup = (event.speedup * own) / Math.max(...event.machines.map((pace) => pace.gflops)) || null;
   },
   audits(state, event) {
-    state.audits.set(event.peer, { checked: Number(event.checked) || 0, unchecked: Number(event.unchecked) || 0 });
+    state.audits.set(event.peer, { checked: Number(event.checked) || 0, probed: Number(event.probed) || 0 });
     if (state.audits.size > MAX_AUDITORS) state.audits.delete(state.audits.keys().next().value);
   },
   fetching(state, event) {

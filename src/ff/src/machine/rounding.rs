@@ -33,6 +33,15 @@ impl Rounding {
         *self == Self::USUAL
     }
 
+    /// Whether this processor has fused multiply-add, and so must round as usual.
+    #[must_use]
+    pub fn is_fused_here() -> bool {
+        cfg_select! {
+            target_arch = "x86_64" => { std::arch::is_x86_feature_detected!("fma") }
+            _ => { true }
+        }
+    }
+
     /// Measures this machine by training a small network.
     #[must_use]
     pub fn measured() -> Self {
@@ -78,12 +87,8 @@ mod tests {
 
     #[test]
     fn a_processor_with_a_fused_multiply_add_rounds_as_usual() {
-        #[cfg(target_arch = "x86_64")]
-        let is_usual = std::arch::is_x86_feature_detected!("fma");
-        #[cfg(not(target_arch = "x86_64"))]
-        let is_usual = true;
         let found = Rounding::measured();
-        assert_eq!(found.is_usual(), is_usual, "{:#010x}", found.0 ^ USUAL);
+        assert_eq!(found.is_usual(), Rounding::is_fused_here(), "{:#010x}", found.0 ^ USUAL);
         assert_eq!(found, Rounding::measured());
     }
 }

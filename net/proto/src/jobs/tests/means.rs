@@ -36,11 +36,12 @@ fn others_make_the_checkpoint_from_the_mean() {
 fn a_rebuilt_checkpoint_credits_the_first_merger() {
     let mut bench = Bench::new(plan());
     let mean = Change { loss_micro: 7, by: B, ..change(0, 0, None) };
+    let made = Checkpoint { by: B, loss_micro: 7, ..checkpoint(0, 10) };
+    bench.scene.learn(A, [made]);
     bench.fetch_means(&[mean]);
     bench.routes(&[(0, 10)]);
     assert_eq!(bench.settle(), [follow(0, 10, None, &[mean])]);
     let signals = bench.answer((0, 10), outcome(0, 10));
-    let made = Checkpoint { by: B, loss_micro: 7, ..checkpoint(0, 10) };
     assert_eq!(signals, [Signal::Merged(made, mean)]);
 }
 
@@ -59,6 +60,8 @@ fn several_chapters_are_one_merge_of_their_means() {
     let means =
         [1, 2].map(|chapter| Change { by: B, loss_micro: chapter, ..change(chapter, 0, None) });
     bench.scene.hold([checkpoint(0, 10)]);
+    let made = Checkpoint { by: B, loss_micro: 2, ..checkpoint(0, 30) };
+    bench.scene.learn(A, [made]);
     bench.fetch_means(&means[1..]);
     bench.routes(&[(0, 30)]);
     assert_eq!(bench.settle(), [], "one of them is not here");
@@ -68,7 +71,6 @@ fn several_chapters_are_one_merge_of_their_means() {
     let reads = [checkpoint(0, 10).blob, means[0].blob, means[1].blob];
     assert_eq!(bench.holds(reads), [true; 3], "until the answer");
     let signals = bench.answer((0, 30), outcome(0, 30));
-    let made = Checkpoint { by: B, loss_micro: 2, ..checkpoint(0, 30) };
     assert_eq!(signals, [Signal::Merged(made, means[1])]);
     assert_eq!(bench.holds(reads), [false, false, true], "the last one was made here, too");
     assert!(bench.scene.known.holds(S0, 30) && !bench.scene.known.holds(S0, 20));
@@ -84,7 +86,10 @@ fn a_mean_that_makes_another_checkpoint_than_the_known_one_is_dropped() {
     bench.fetch_means(&[mean]);
     bench.routes(&[(0, 10)]);
     assert_eq!(bench.settle(), [follow(0, 10, None, &[mean])]);
-    assert_eq!(bench.answer((0, 10), outcome(0, 10)), [Signal::FalseChange(mean.blob.hash)]);
+    assert_eq!(
+        bench.answer((0, 10), outcome(0, 10)),
+        [recompute(0), Signal::FalseChange(mean.blob.hash)]
+    );
     assert_eq!(bench.holds([mean.blob, checkpoint(0, 10).blob]), [false; 2]);
     let accepted = bench.scene.known.checkpoints().at(S0, 10).map(|entry| entry.checkpoint);
     assert_eq!(accepted, Some(known));
@@ -102,7 +107,8 @@ fn all_means_that_lead_to_another_checkpoint_than_the_known_one_are_refused() {
     bench.routes(&[(0, 20)]);
     assert_eq!(bench.settle(), [follow(0, 20, None, &means)]);
     let signals = bench.answer((0, 20), outcome(0, 20));
-    assert_eq!(signals, means.map(|mean| Signal::FalseChange(mean.blob.hash)));
+    assert_eq!(signals[0], recompute(1));
+    assert_eq!(signals[1..], means.map(|mean| Signal::FalseChange(mean.blob.hash)));
     assert_eq!(bench.holds([means[0].blob, means[1].blob, checkpoint(0, 20).blob]), [false; 3]);
     let accepted = bench.scene.known.checkpoints().at(S0, 20).map(|entry| entry.checkpoint);
     assert_eq!(accepted, Some(known));

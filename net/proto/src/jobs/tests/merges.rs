@@ -277,6 +277,10 @@ fn inputs_are_held_until_the_answer_and_results_after_it() {
     assert_eq!(bench.holds(made), [false; 2]);
 }
 
+fn recompute(chapter: u64) -> Signal {
+    Signal::Recompute(Scope::of(chapter, S0, None, &plan()))
+}
+
 #[test]
 fn a_local_merge_overrides_a_claimed_checkpoint() {
     let mut bench = Bench::new(plan());
@@ -286,6 +290,7 @@ fn a_local_merge_overrides_a_claimed_checkpoint() {
     bench.answer((0, 10), outcome(0, 10));
     let accepted = bench.scene.known.checkpoints().at(S0, 10).map(|entry| entry.checkpoint);
     assert_eq!(accepted, Some(Checkpoint { by: ME, ..checkpoint(0, 10) }));
+    assert_eq!(bench.scene.signals(), [recompute(0)], "a check shows who is right");
     let signals = bench.answer((0, 10), outcome(0, 10));
     assert_eq!(signals, [], "it was not asked again");
 }

@@ -71,7 +71,7 @@ fn a_chapters_end_makes_a_checkpoint_that_is_kept() {
         })
         .collect();
     assert_eq!(ends, [9, 19, 29]);
-    let made = Checkpoint { by: ME, ..checkpoint(0, 10) };
+    let made = Checkpoint { by: ME, from: crate::testing::from_start(0), ..checkpoint(0, 10) };
     assert!(wanted.contains(&Output::Keep(made)) && bench.scene.known.holds(ShardId(0), 10));
 }
 

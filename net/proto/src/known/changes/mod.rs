@@ -25,8 +25,6 @@ type Cell = (u64, ShardId, Option<u16>);
 pub(crate) struct ChangeEntry {
     pub(crate) change: Change,
     pub(crate) holders: BTreeSet<NodeId>,
-    /// The peer that announced it first.
-    pub(crate) announcer: NodeId,
 }
 
 #[derive(Debug, Default)]
@@ -54,11 +52,10 @@ impl Changes {
         }
         let size = self.sizes.entry(change.shard).or_insert(u64::MAX);
         *size = change.blob.size.min(*size);
-        let entry = self.map.entry(cell(&change)).or_insert_with(|| ChangeEntry {
-            change,
-            holders: BTreeSet::new(),
-            announcer: holder,
-        });
+        let entry = self
+            .map
+            .entry(cell(&change))
+            .or_insert_with(|| ChangeEntry { change, holders: BTreeSet::new() });
         self.updates += u64::from(entry.change.blob == change.blob && entry.holders.insert(holder));
     }
 
@@ -231,21 +228,14 @@ impl Known {
         }
 
         let open = self.remembered();
-        let has_other_basis =
-            change.basis != self.corrections.basis(self.plan.chapter_start(chapter + 1));
+        let has_other_basis = change.basis != self.ledger.tally().basis(chapter);
         if !open.contains(&chapter) || has_other_basis {
             return;
         }
-        if !self.standing(holder).is_reachable() || !self.accepts_change(&change, holder) {
+        if !self.enter_change(&change, out) || !self.standing(holder).is_reachable() {
             return;
         }
-
-        self.note_relayed_branch(&change, holder, out);
-        let is_new = self.changes.at(chapter, shard, branch).is_none();
         self.changes.learn(change, holder);
-        if is_new && branch.is_some() && self.changes.at(chapter, shard, branch).is_some() {
-            self.note_result(change.by, holder, shard, chapter, out);
-        }
         self.record(&change);
     }
 
@@ -285,9 +275,8 @@ impl Known {
 
     /// This peer has just made `change`; the store has it, held.
     pub(crate) fn made_change(&mut self, change: Change, out: &mut Outbox) {
-        if change.branch.is_some() {
-            self.note_training(self.me, change.chapter, out);
-        }
+        self.is_newcomer &= change.branch.is_none();
+        self.enter_change(&change, out);
         if self.has_change(change.chapter, change.shard, change.branch) {
             let known = self.changes.map.get(&cell(&change)).map(|entry| entry.change.blob.hash);
             out.release_all(known);
@@ -297,7 +286,7 @@ impl Known {
             Some(entry) if entry.change.blob == change.blob => entry.holders,
             _ => BTreeSet::new(),
         };
-        self.changes.map.insert(cell(&change), ChangeEntry { change, holders, announcer: self.me });
+        self.changes.map.insert(cell(&change), ChangeEntry { change, holders });
         self.changes.refused.retain(|hash| *hash != change.blob.hash);
         self.changes.learn(change, self.me);
         self.record(&change);
@@ -333,6 +322,7 @@ impl Known {
             self.changes.refused.pop_front();
         }
         self.changes.refused.push_back(hash);
+        self.claims.forget(hash);
         self.lose_change(hash, self.me, out);
         self.changes.map.retain(|_, entry| entry.change.blob.hash != hash);
     }

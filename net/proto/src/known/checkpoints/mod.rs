@@ -152,16 +152,16 @@ impl Checkpoints {
         self.remove_holder(holder, |held| held.shard == shard && held.step == step);
     }
 
-    /// Forgets the checkpoints chosen by content and first announcer. Returns the blobs that `me` held.
+    /// Forgets the checkpoints that are false. Returns the blobs that `me` held.
     pub(crate) fn forget_where(
         &mut self,
         me: NodeId,
-        is_false: impl Fn(&Checkpoint, NodeId) -> bool,
+        is_false: impl Fn(&Checkpoint) -> bool,
     ) -> Vec<Hash> {
         let mut held = Vec::new();
         for shard in self.shards.values_mut() {
             shard.retain(|_, entry| {
-                let is_false = is_false(&entry.checkpoint, entry.announcer);
+                let is_false = is_false(&entry.checkpoint);
                 if is_false && entry.holders.contains(&me) {
                     held.push(entry.checkpoint.blob.hash);
                 }

@@ -40,11 +40,12 @@ fn a_chapter_is_reported_once_and_a_table_never() {
 }
 
 #[test]
-fn a_conflicting_checkpoint_is_blamed_and_ignored() {
+fn a_conflicting_checkpoint_is_checked_and_ignored() {
     let mut scene = scene();
     scene.learn(A, [checkpoint(0, 10)]);
     scene.learn(B, [other_checkpoint(0, 10, ME)]);
-    assert_eq!(scene.blamed(), [B]);
+    let scope = crate::Scope::of(0, S0, None, scene.known.plan());
+    assert_eq!(scene.signals(), [crate::outbox::Signal::Recompute(scope)]);
     assert_eq!(accepted(&scene, 0, 10), Some(checkpoint(0, 10)));
 }
 
@@ -278,4 +279,20 @@ fn progress_goes_back_when_chapters_are_lost_with_a_peer() {
     assert_eq!(scene.known.position(S0), 905);
     scene.known.forget_peer(A);
     assert_eq!(scene.known.position(S0), 30);
+}
+
+#[test]
+fn batches_are_read_only_from_their_owner() {
+    let mut scene = scene();
+    scene.meet_all(&[A, B]);
+    scene.lease(&[shard_lease(0, 1, A, 0)]);
+    assert_eq!([A, B].map(|peer| scene.known.accepts_batches(S0, peer)), [true, false]);
+}
+
+#[test]
+fn no_peer_gets_credit_for_future_chapters() {
+    let mut scene = Scene::new(by_chapter(chain(1, 400, 10)));
+    scene.meet(B, crate::Heartbeat { progress: vec![(S0, 5)], ..heartbeat() });
+    scene.known.learn_provenance(vec![Span { shard: S0, first: 0, last: 39, by: A }]);
+    assert_eq!(scene.known.provenance().spans(), []);
 }

@@ -18,7 +18,7 @@ const MAX_FAILURES: u32 = 5;
 const FAILING_MS: u64 = 2_000;
 
 /// Faster links than this many bytes per ms count as equal. That also limits what a peer gains by boasting.
-pub(in crate::known) const GOOD_LINK: u64 = 25_000;
+pub(crate) const GOOD_LINK: u64 = 25_000;
 
 /// The failed fetches since a peer's last delivery.
 #[derive(Debug, Default)]

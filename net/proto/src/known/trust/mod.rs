@@ -1,20 +1,13 @@
 //! Evidence against peers, and their exclusion.
 //!
-//! A bit can flip anywhere, so only repeated false blobs exclude a peer. A lie proved by an audit does
-//! so at once.
+//! A bit can flip anywhere, so only repeated false blobs exclude a peer.
 
-mod acceptance;
-mod attestations;
-pub(crate) mod corrections;
-pub(super) mod delivery;
-mod gaps;
+pub(crate) mod delivery;
 pub(super) mod stalls;
 
 use crate::outbox::Outbox;
 use crate::recent::Recent;
-use crate::{Hash, NodeId, Notice, ShardId};
-use acceptance::Record;
-use attestations::Attestations;
+use crate::{NodeId, Notice, ShardId};
 use delivery::Deliveries;
 
 /// False blobs that are tolerated from one peer.
@@ -42,15 +35,7 @@ pub(crate) struct Trust {
     stalls: Recent<NodeId, Stalls>,
     /// Grows when a peer stalls or is forgiven.
     version: u64,
-    records: Recent<NodeId, Record>,
-    /// Final checkpoints that were forgotten because of a peer that still trained.
-    contradicted: Recent<(NodeId, Hash)>,
-    /// The branches, by chapter and shard, that were checked because a verified peer passed them on.
-    relayed: Recent<(u64, ShardId, Option<u16>)>,
-    /// Whether a checkpoint was accepted without the one before it, or came from the store.
-    has_gap: bool,
     deliveries: Deliveries,
-    attestations: Attestations,
 }
 
 impl Trust {
@@ -66,23 +51,11 @@ impl Trust {
 
     /// Counts a false blob. Returns whether `peer` is now excluded.
     pub(crate) fn lied(&mut self, peer: NodeId, reason: &'static str, out: &mut Outbox) -> bool {
-        let is_out = self.doubts(peer);
+        *self.lies.entry(peer) += 1;
+        let is_out = self.is_excluded(peer);
         let again = "false bytes again and again, and is shut out";
         self.blame(peer, if is_out { again } else { reason }, out);
         is_out
-    }
-
-    /// Counts a false result that a false input may excuse. Returns whether `peer` is now excluded.
-    pub(crate) fn doubts(&mut self, peer: NodeId) -> bool {
-        let count = self.lies.entry(peer);
-        *count += 1;
-        *count > MAX_FALSE_BLOBS
-    }
-
-    /// Excludes `peer` for a lie that was proved here.
-    pub(crate) fn convict(&mut self, peer: NodeId, reason: &'static str, out: &mut Outbox) {
-        *self.lies.entry(peer) = MAX_FALSE_BLOBS + 1;
-        self.blame(peer, reason, out);
     }
 
     pub(crate) fn is_suspect(&self, shard: ShardId, peer: NodeId) -> bool {

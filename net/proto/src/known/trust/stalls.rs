@@ -45,7 +45,8 @@ impl Known {
     pub(in crate::known) fn detect_stalls(&mut self) {
         let (at, tasks) = self.first_tasks();
         let has_begun = self.leases.iter().next().is_some();
-        if at != self.awaited.at || !has_begun || !self.takes_work() || self.only_listens() {
+        let is_held_up = !self.takes_work() || self.only_listens() || self.ledger.has_backlog();
+        if at != self.awaited.at || !has_begun || is_held_up {
             self.awaited = Awaited { at, ..Awaited::new(self.now) };
         }
 
@@ -107,7 +108,7 @@ impl Known {
     /// The steps done of a shard, capped at one chapter beyond its latest checkpoint.
     fn credible_position(&self, shard: ShardId) -> u64 {
         let kept = self.checkpoints.latest_step(shard);
-        if !self.audits_enabled() || kept == self.plan.steps {
+        if kept == self.plan.steps {
             return self.position(shard);
         }
         self.position(shard).min(self.plan.chapter_end(kept) - 1)

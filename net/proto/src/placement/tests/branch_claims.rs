@@ -1,7 +1,7 @@
 //! Tests of who takes the next branch.
 
 use super::*;
-use crate::known::own::{AuditsView, JobStatus, Phase};
+use crate::known::own::{ChecksView, JobStatus, Phase};
 use crate::message::{Piece, SideWork};
 use crate::placement::branch_pace::in_turn;
 use crate::testing::*;
@@ -297,31 +297,37 @@ fn a_blocked_peer_leaves_a_free_peer_its_branch() {
     assert_eq!(taken(&mut scene), [branch(1, 2)], "B takes the one before");
 }
 
+const LONG_CHECK: SideWork = SideWork { piece: Some(Piece::Audit), is_long: true };
+
 #[test]
 fn a_peer_with_a_long_side_task_takes_no_branch_unless_all_have_one() {
-    let taken_beside = |evaluating, is_long| {
+    let taken_beside = |side_work, is_long| {
         let mut scene = Scene::new(by_chapter(chain(5, 40, 10)));
-        scene.meet(A, Heartbeat { evaluating, ..of_speed(SPEED + 1) });
-        scene.known.publish_audits(AuditsView { is_long, ..AuditsView::default() });
+        scene.meet(A, Heartbeat { side_work, ..of_speed(SPEED + 1) });
+        scene.known.publish_checks(ChecksView { is_long, ..ChecksView::default() });
         taken(&mut scene)
     };
-    assert_eq!(taken_beside(0, false), [], "A is faster");
-    assert_eq!(taken_beside(1, false), [], "a short score fits its pauses");
-    let long_score = SideWork { piece: Some(Piece::Score(1)), is_long: true }.pack();
+    assert_eq!(taken_beside(SideWork::default(), false), [], "A is faster");
+    assert_eq!(taken_beside(scoring(1), false), [], "a short score fits its pauses");
+    let long_score = SideWork { piece: Some(Piece::Score(1)), is_long: true };
     assert_eq!(taken_beside(long_score, false), [Task::chapter(0)]);
-    assert_eq!(taken_beside(Piece::Audit.number(), false), [Task::chapter(0)]);
+    assert_eq!(taken_beside(LONG_CHECK, false), [Task::chapter(0)]);
     assert_eq!(taken_beside(long_score, true), []);
 }
 
 #[test]
 fn a_spare_peer_replaces_a_member_with_long_side_work_if_it_keeps_up() {
-    let taken_beside = |evaluating, speed| {
+    let taken_beside = |side_work, speed| {
         let mut scene = Scene::new(merged(by_chapter(chain(1, 400, 10)), 2));
-        scene.meet(A, Heartbeat { evaluating, ..of_speed(speed) });
+        scene.meet(A, Heartbeat { side_work, ..of_speed(speed) });
         scene.meet(B, of_speed(speed));
         taken(&mut scene)
     };
-    assert_eq!(taken_beside(0, SPEED + 1), [], "two branches keep two peers busy");
-    assert_eq!(taken_beside(Piece::Audit.number(), SPEED + 1), [branch(0, 1)]);
-    assert_eq!(taken_beside(Piece::Audit.number(), 2 * SPEED), []);
+    assert_eq!(
+        taken_beside(SideWork::default(), SPEED + 1),
+        [],
+        "two branches keep two peers busy"
+    );
+    assert_eq!(taken_beside(LONG_CHECK, SPEED + 1), [branch(0, 1)]);
+    assert_eq!(taken_beside(LONG_CHECK, 2 * SPEED), []);
 }

@@ -1,10 +1,10 @@
 //! Tests of the choice, source and order of fetches.
 
 use super::*;
-use crate::known::own::{AuditsView, JobStatus, JobsView, ScoringView};
+use crate::known::own::{ChecksView, JobStatus, JobsView, ScoringView};
 use crate::testing::{
     A, B, C, ME, Scene, batch_blob, branch_job, by_chapter, chain, change, chapter_lease,
-    checkpoint, heartbeat, job, merged, other_checkpoint, shard_lease, with_feedback,
+    checkpoint, heartbeat, job, merged, shard_lease, with_feedback,
 };
 use crate::{Change, Checkpoint, Config, Heartbeat, RunPlan};
 
@@ -294,20 +294,16 @@ fn means_that_are_as_long_as_the_checkpoint_are_not_fetched() {
 }
 
 #[test]
-fn an_audit_rebuilds_an_accepted_start_and_fetches_any_other() {
-    let claimed = other_checkpoint(0, 20, A).blob;
-    let mean = change(1, 0, None).blob;
-    for (start, expected) in [(large(0, 20).blob, mean), (claimed, claimed)] {
-        let config = Config { replicas: 0, ..Config::default() };
-        let mut scene = Scene::with(Role::Worker, merged(chain(1, 40, 10), 2), config);
-        scene.meet_all(&[A]);
-        scene.hold([large(0, 10)]);
-        scene.learn(A, [large(0, 20)]);
-        scene.learn_changes(A, [change(1, 0, None)]);
-        let sources = vec![(start, A)];
-        scene.known.publish_audits(AuditsView { sources, ..AuditsView::default() });
-        assert_eq!(asked(&mut scene, &mut Fetcher::new(Time(0))), [(expected, A)]);
-    }
+fn a_check_rebuilds_its_start_from_means() {
+    let config = Config { replicas: 0, ..Config::default() };
+    let mut scene = Scene::with(Role::Worker, merged(chain(1, 40, 10), 2), config);
+    scene.meet_all(&[A]);
+    scene.hold([large(0, 10)]);
+    scene.learn(A, [large(0, 20)]);
+    scene.learn_changes(A, [change(1, 0, None)]);
+    let wanted = vec![(ShardId(0), 20)];
+    scene.known.publish_checks(ChecksView { wanted, ..ChecksView::default() });
+    assert_eq!(asked(&mut scene, &mut Fetcher::new(Time(0))), [(change(1, 0, None).blob, A)]);
 }
 
 #[test]

@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use crate::message::Attestation;
 use crate::sim::mathematics::reference::Reference;
 use crate::sim::scenario::Scenario;
 use crate::{
     Change, Checkpoint, Config, Hash, Input, MAX_CHECKPOINTS_PER_SHARD, MAX_FETCHES, NodeId, Parts,
-    RunPlan, Score, ShardId,
+    RunPlan, Score, Seal, ShardId, Unkeyed,
 };
 
 #[derive(Debug)]
@@ -21,10 +20,14 @@ pub(crate) struct Facts {
     /// Blobs that one node may hold at once.
     pub(crate) max_blobs: usize,
     pub(crate) liars: BTreeSet<NodeId>,
+    /// The nodes that some node has called faulty.
+    pub(crate) named: BTreeSet<NodeId>,
+    /// The nodes that have ended a branch of a shard with this step.
+    pub(crate) makers: BTreeMap<(ShardId, u64), BTreeSet<NodeId>>,
     /// The liars' blobs that match their hash but are invalid.
     pub(crate) junk: BTreeSet<Hash>,
-    /// Whether false intermediate results are left for audits to find.
-    is_lax: bool,
+    /// Whether false intermediate results are left for checks to find.
+    pub(crate) is_lax: bool,
 }
 
 impl Facts {
@@ -39,15 +42,12 @@ impl Facts {
             made: (is_checked && !is_shared).then(Made::default),
             max_blobs: if is_checked { max_blobs(&plan, &scenario.config) } else { usize::MAX },
             liars: BTreeSet::new(),
+            named: BTreeSet::new(),
+            makers: BTreeMap::new(),
             junk: BTreeSet::new(),
             is_lax: scenario.has_cheats(),
             plan,
         }
-    }
-
-    /// Whether well-formed false results are in circulation.
-    pub(crate) fn has_false(&self) -> bool {
-        self.is_lax || !self.junk.is_empty()
     }
 
     /// Whether a node makes well-formed false chapters.
@@ -71,27 +71,11 @@ impl Facts {
 
     pub(crate) fn checkpoint(&self, found: &Checkpoint) -> Result<(), String> {
         let what = (found.blob, found.loss_micro);
-        let is_right = self.is(&what, |run| {
-            let (blob, loss) = run.checkpoint(found.shard, found.step)?;
-            // A corrected chapter keeps the loss that was announced for it.
-            Some((blob, if found.basis == 0 { loss } else { found.loss_micro }))
-        });
+        let is_right = self.is(&what, |run| run.checkpoint(found.shard, found.step));
         if !is_right && !self.junk.contains(&found.blob.hash) {
             return Err(format!("{found:?} is not what the sequential run has"));
         }
         ensure(self.plan.is_boundary(found.step), || format!("{found:?} is no chapter's end"))
-    }
-
-    /// A checkpoint as a real store keeps it, without its basis. The basis then no longer excuses a corrected chapter's
-    /// loss, so it gets the true one.
-    pub(crate) fn as_stored(&self, mut kept: Checkpoint) -> Checkpoint {
-        if kept.basis != 0
-            && let Some(run) = &self.reference
-            && let Some((_, loss)) = run.checkpoint(kept.shard, kept.step)
-        {
-            kept.loss_micro = loss;
-        }
-        Checkpoint { basis: 0, ..kept }
     }
 
     pub(crate) fn change(&self, found: &Change) -> Result<(), String> {
@@ -101,16 +85,25 @@ impl Facts {
         ensure(is_right, || format!("{found:?} is not what the sequential run has"))
     }
 
-    pub(crate) fn attestation(&self, found: &Attestation) -> Result<(), String> {
-        let Attestation { chapter, shard, branch, hash, .. } = *found;
-        let is_right = self.is(&hash, |run| {
-            let (blob, _) = match branch {
-                Some(_) => run.change((chapter, shard, branch), &self.plan)?,
-                None => run.checkpoint(shard, self.plan.chapter_start(chapter + 1))?,
-            };
-            Some(blob.hash)
-        });
-        ensure(is_right, || format!("{found:?} is not what the sequential run has"))
+    /// Checks that a model which is given out is the right one, and that its seal holds and accounts for all its work.
+    pub(crate) fn seal(&self, model: &[Hash], seal: Option<Seal>) -> Result<(), String> {
+        let seal = seal.filter(|seal| seal.holds(&self.plan, model, &Unkeyed));
+        let seal = seal.ok_or("it gives out a model without a seal that holds")?;
+        ensure(self.is_model(model), || "it gives out a wrong model".to_owned())?;
+        if !self.liars.is_empty() {
+            return Ok(());
+        }
+
+        let tally = &seal.ledger.tally;
+        ensure(tally.inherited == 0, || "a checkpoint was stored before its ledger".to_owned())?;
+        for (&(shard, step), makers) in &self.makers {
+            let chapter = self.plan.chapter_of(step);
+            let mut accounts = makers.iter().filter_map(|maker| tally.account(*maker));
+            let is_covered = self.plan.feedback_shard() == Some(shard)
+                || accounts.any(|it| (it.first.chapter..=it.last.chapter).contains(&chapter));
+            ensure(is_covered, || format!("shard {shard} step {step} is in no account"))?;
+        }
+        Ok(())
     }
 
     /// Checks that these are the changes of the chapters of these steps, or junk.

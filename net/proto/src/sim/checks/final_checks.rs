@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use crate::known::trust::corrections::MAX_CORRECTIONS;
 use crate::sim::machine::node::Node;
 use crate::sim::report::Trained;
 use crate::sim::stage::Stage;
@@ -45,8 +44,7 @@ pub(crate) fn may_finish(stage: &Stage, node: usize) -> Result<(), String> {
 /// right model and no more blobs than they need.
 pub(crate) fn check(stage: &Stage) -> Result<(), String> {
     let model = model(stage);
-    let evidence = if stage.scenario.has_cheats() { MAX_CORRECTIONS } else { 0 };
-    let most = (LAST_BLOBS_PER_SHARD + evidence) * stage.facts.plan.shard_count();
+    let most = LAST_BLOBS_PER_SHARD * stage.facts.plan.shard_count();
     for node in honest(stage) {
         let must = (node.alive && node.leaving.is_none()) || node.is_done;
         if must && node.complete != model {

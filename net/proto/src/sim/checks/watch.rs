@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::known::CONFLICT;
-use crate::message::Attestation;
 use crate::sim::checks::facts::{Facts, ensure};
 use crate::sim::machine::store::Store;
 use crate::{
@@ -97,7 +95,8 @@ impl Watch {
             | Input::Restored(_)
             | Input::Diverged { .. }
             | Input::Assembled
-            | Input::Audited { .. }
+            | Input::Checked { .. }
+            | Input::RestoredLedger(_)
             | Input::Lost { .. }
             | Input::Unusable { .. }
             | Input::Leave => {}
@@ -140,7 +139,12 @@ impl Watch {
                 ensure(twice.is_none(), || format!("{:?} is being fetched twice", blob.hash))?;
                 ensure(self.fetching.len() <= MAX_FETCHES, || "too many fetches".to_owned())
             }
-            Output::Drop(_) | Output::HurryScore | Output::Diverged | Output::Finished => Ok(()),
+            Output::Drop(_)
+            | Output::KeepLedger(_)
+            | Output::StopCheck
+            | Output::HurryScore
+            | Output::Diverged
+            | Output::Finished => Ok(()),
             Output::Keep(checkpoint) => {
                 facts.checkpoint(checkpoint)?;
                 stored(store, &checkpoint.blob.hash)
@@ -150,9 +154,8 @@ impl Watch {
                 self.evaluating = true;
                 check_scoring(facts, store, *epoch, checkpoints)
             }
-            Output::Audit { starts, .. } | Output::Probe { starts, .. } => {
-                ensure(!facts.plan.is_private(), || "it audits private data".to_owned())?;
-                starts.iter().try_for_each(|hash| stored(store, hash))
+            Output::Check { starts, .. } => {
+                starts.iter().try_for_each(|start| stored(store, &start.blob.hash))
             }
             Output::Notify(notice) => {
                 if let Notice::PeerLeft { peer, .. } = notice {
@@ -289,7 +292,7 @@ fn reads(
 /// Checks that a message says nothing false, and claims to hold only what is held.
 fn check_message(facts: &Facts, store: &Store, message: &Message) -> Result<(), String> {
     ensure(message.is_bounded(), || "a list is too long".to_owned())?;
-    let streams = matches!(message, Message::Request { .. } | Message::Announce(_));
+    let streams = matches!(message, Message::Request { .. } | Message::Announce { .. });
     ensure(!streams || !facts.plan.is_by_chapter(), || {
         "activation batches are offered where they stay with their maker".to_owned()
     })?;
@@ -306,7 +309,7 @@ fn check_message(facts: &Facts, store: &Store, message: &Message) -> Result<(), 
             check_checkpoint(facts, store, checkpoint)
         }
         Message::Score(score) => facts.score(score),
-        Message::Announce(batches) => batches.iter().try_for_each(|batch| {
+        Message::Announce { batches, .. } => batches.iter().try_for_each(|batch| {
             facts.batch(batch.shard, batch.step, batch.blob.hash)?;
             stored(store, &batch.blob.hash)
         }),
@@ -319,11 +322,14 @@ fn check_message(facts: &Facts, store: &Store, message: &Message) -> Result<(), 
             let end = facts.plan.chapters() * facts.plan.recorded_parts();
             ensure(span.first <= span.last && span.last < end, || format!("{span:?}"))
         }),
-        // The starts must be held, so that others can verify it. If the disk has lost one, they may still have it.
-        Message::Corrected(correction) => {
-            correction.starts.iter().try_for_each(|start| store.read(&[start.blob.hash]).map(drop))
-        }
-        Message::Leases(_) | Message::Goodbye => Ok(()),
+        Message::Leases(_)
+        | Message::Goodbye
+        | Message::Receipt(_)
+        | Message::LedgerWanted(_)
+        | Message::Ledger { .. }
+        | Message::Alive
+        | Message::Call(_)
+        | Message::Posted => Ok(()),
     }
 }
 
@@ -343,12 +349,7 @@ fn check_change(facts: &Facts, store: &Store, change: &Change) -> Result<(), Str
 
 fn check_heartbeat(facts: &Facts, store: &Store, heartbeat: &Heartbeat) -> Result<(), String> {
     heartbeat.held.iter().try_for_each(|checkpoint| check_checkpoint(facts, store, checkpoint))?;
-    for change in &heartbeat.changes {
-        match Attestation::from_listed(change) {
-            Some(attestation) => facts.attestation(&attestation)?,
-            None => check_change(facts, store, change)?,
-        }
-    }
+    heartbeat.changes.iter().try_for_each(|change| check_change(facts, store, change))?;
     heartbeat.scores.iter().try_for_each(|score| facts.score(score))?;
     for (shard, step) in &heartbeat.progress {
         ensure(*step <= facts.plan.steps, || format!("shard {shard} has done {step} steps"))?;
@@ -358,7 +359,8 @@ fn check_heartbeat(facts: &Facts, store: &Store, heartbeat: &Heartbeat) -> Resul
         (kept.from..kept.until).try_for_each(|step| {
             let batch = run.batch(kept.shard, step);
             let batch = batch.ok_or_else(|| format!("{kept:?} is beyond the end"))?;
-            stored(store, &batch.hash)
+            // A faulty machine's batches have other names.
+            if facts.is_lax { Ok(()) } else { stored(store, &batch.hash) }
         })
     })
 }
@@ -386,19 +388,17 @@ fn check_notice(facts: &Facts, notice: &Notice) -> Result<(), String> {
         Notice::Chapter(checkpoint) => facts.checkpoint(checkpoint),
         Notice::Score(score) => facts.score(score),
         Notice::Blame { peer, reason } => {
-            // Until it is tried, a forged checkpoint looks as good as the right one.
-            let is_odd = *reason == CONFLICT && facts.has_false();
-            let is_fair = facts.liars.contains(peer) || is_odd;
-            ensure(is_fair, || format!("honest {peer} is blamed: {reason}"))
+            ensure(facts.liars.contains(peer), || format!("honest {peer} is blamed: {reason}"))
         }
-        Notice::Corrected { chapter, against } => {
-            let is_fair = against.is_none_or(|peer| facts.liars.contains(&peer));
-            ensure(is_fair, || format!("honest {against:?} is blamed for chapter {chapter}"))
+        Notice::Faulty(peer) => {
+            ensure(facts.liars.contains(peer), || format!("sound {peer} is called faulty"))
+        }
+        Notice::Discarded { chapter } => {
+            ensure(!facts.liars.is_empty(), || format!("chapter {chapter} is right, and discarded"))
         }
         Notice::PeerJoined { .. }
         | Notice::PeerLeft { .. }
         | Notice::Owner(_)
-        | Notice::Uncorrected { .. }
-        | Notice::Accused { .. } => Ok(()),
+        | Notice::Undecided { .. } => Ok(()),
     }
 }

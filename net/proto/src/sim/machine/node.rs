@@ -12,11 +12,17 @@ use crate::sim::mathematics::branch_bytes;
 use crate::sim::rng::Rng;
 use crate::sim::scenario::{Machine, Scenario};
 use crate::{
-    BlobRef, Checkpoint, Hash, Input, NodeId, Notice, Output, RunPlan, Score, ShardId, State, Time,
+    BlobRef, Checkpoint, Hash, Input, NodeId, Notice, Output, Page, RunPlan, Score, ShardId, State,
+    Time,
 };
 
-/// The checkpoints that survive a crash: those that were kept and not dropped, by shard and step.
-pub(crate) type Disk = BTreeMap<(ShardId, u64), (Checkpoint, Vec<u8>)>;
+/// What survives a crash.
+#[derive(Debug, Default)]
+pub(crate) struct Disk {
+    /// The checkpoints that were kept and not dropped, by shard and step.
+    pub(crate) checkpoints: BTreeMap<(ShardId, u64), (Checkpoint, Vec<u8>)>,
+    pub(crate) ledger: Page,
+}
 
 /// A fetch that was asked for and not yet answered.
 #[derive(Debug)]
@@ -58,8 +64,8 @@ pub(crate) struct Node {
     pub(crate) leaving: Option<Moment>,
     /// Whether it ended because the run was done, and not because it was asked to.
     pub(crate) is_done: bool,
-    /// The corrections that it has accepted.
-    pub(crate) corrections: u64,
+    /// The times that it has discarded work.
+    pub(crate) discards: u64,
     /// The whole model, once it has it.
     pub(crate) complete: Option<Vec<Hash>>,
     /// The scores that it was notified of, by epoch.
@@ -101,8 +107,9 @@ impl Node {
             state.queue_short_steps();
         }
 
-        let trainer = Trainer::new(scenario, what.speed, what.cheats, rng, mathematics);
+        let trainer = Trainer::new(scenario, what, rng, mathematics);
         let store = disk
+            .checkpoints
             .values()
             .map(|(checkpoint, bytes)| (checkpoint.blob.hash, bytes.clone()))
             .collect();
@@ -124,7 +131,7 @@ impl Node {
                 .then(|| Watch::new(id, what.role)),
             leaving: None,
             is_done: false,
-            corrections: 0,
+            discards: 0,
             complete: None,
             scores: BTreeMap::new(),
         }
@@ -154,18 +161,24 @@ impl Node {
         }
         if let Output::Drop(hash) = output {
             self.store.remove(hash);
-            self.disk.retain(|_, (checkpoint, _)| checkpoint.blob.hash != *hash);
+            self.disk.checkpoints.retain(|_, (checkpoint, _)| checkpoint.blob.hash != *hash);
         } else if let Output::Keep(checkpoint) = output
             && let Some(bytes) = self.store.get(&checkpoint.blob.hash)
         {
             let cell = (checkpoint.shard, checkpoint.step);
-            self.disk.insert(cell, (facts.as_stored(*checkpoint), bytes.clone()));
+            self.disk.checkpoints.insert(cell, (*checkpoint, bytes.clone()));
+        } else if let Output::KeepLedger(page) = output {
+            self.disk.ledger.append(Page::clone(page));
         } else if let Output::Notify(Notice::Complete(list)) = output
             && !list.iter().any(|checkpoint| facts.junk.contains(&checkpoint.blob.hash))
         {
-            self.complete = Some(list.iter().map(|checkpoint| checkpoint.blob.hash).collect());
-        } else if let Output::Notify(Notice::Corrected { .. }) = output {
-            self.corrections += 1;
+            let model = Vec::from_iter(list.iter().map(|checkpoint| checkpoint.blob.hash));
+            if self.watch.is_some() && !facts.liars.contains(&self.id) {
+                facts.seal(&model, self.state.seal())?;
+            }
+            self.complete = Some(model);
+        } else if let Output::Notify(Notice::Discarded { .. }) = output {
+            self.discards += 1;
             self.complete = None;
         } else if let Output::Notify(Notice::Score(score)) = output {
             self.scores.insert(score.epoch, *score);

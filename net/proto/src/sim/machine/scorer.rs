@@ -1,4 +1,4 @@
-//! Scores epochs and audits chapters in short slices between training steps.
+//! Scores epochs and does checks in short slices between training steps.
 
 use crate::Output;
 use crate::sim::events::Event;
@@ -9,8 +9,8 @@ const SLICE_US: u64 = 20_000;
 #[derive(Debug)]
 pub(crate) enum Background {
     Score(Box<Output>),
-    /// An audit, with the event that answers it.
-    Audit(Event),
+    /// A check, with the event that answers it.
+    Check(Event),
 }
 
 #[derive(Debug)]
@@ -34,10 +34,16 @@ pub(crate) struct Scorer {
 impl Scorer {
     /// Begins a job, which takes `us` microseconds alone. Returns whether it is the only one.
     pub(crate) fn begin(&mut self, job: Background, us: u64) -> bool {
-        self.hurries &= matches!(job, Background::Audit(_));
+        self.hurries &= matches!(job, Background::Check(_));
         self.jobs.push(Job { work: job, left_us: us });
 
         self.jobs.len() == 1
+    }
+
+    pub(crate) fn stop_checks(&mut self) {
+        for job in self.jobs.iter_mut().filter(|job| matches!(job.work, Background::Check(_))) {
+            job.left_us = 0;
+        }
     }
 
     pub(crate) fn hurry(&mut self) {
@@ -46,14 +52,14 @@ impl Scorer {
 
     /// Gives the next job a slice; returns the time until the next one, microseconds, or `None` if a job
     /// is done.
-    pub(crate) fn slice(&mut self, trains: bool, audit_yields: bool) -> Option<u64> {
+    pub(crate) fn slice(&mut self, trains: bool, check_yields: bool) -> Option<u64> {
         if self.jobs.last()?.left_us == 0 {
             return None;
         }
 
         let next = self.jobs.iter().position(|job| match job.work {
             Background::Score(_) => !trains || self.hurries,
-            Background::Audit(_) => !trains || !audit_yields,
+            Background::Check(_) => !trains || !check_yields,
         });
         let Some(next) = next else { return Some(SLICE_US) };
         self.jobs.rotate_left(next + 1);

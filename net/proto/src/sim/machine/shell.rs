@@ -8,7 +8,7 @@ use crate::sim::machine::node::{Disk, Node};
 use crate::sim::machine::training;
 use crate::sim::machine::training::Training;
 use crate::sim::mathematics::blob;
-use crate::sim::network::bluffs::{attest_accomplices, bluff};
+use crate::sim::network::bluffs::bluff;
 use crate::sim::network::byzantine::{Byzantine, damage};
 use crate::sim::network::cables::Cause;
 use crate::sim::network::transport::Transport;
@@ -37,6 +37,8 @@ pub(crate) struct Shells {
     byzantine: Byzantine,
     /// The moment at which the first node had the whole model.
     complete: Option<Moment>,
+    /// The latest time at which a node made a final checkpoint, ms.
+    trained_ms: u64,
 }
 
 impl Shells {
@@ -47,7 +49,12 @@ impl Shells {
             training: Training::default(),
             byzantine: Byzantine::default(),
             complete: None,
+            trained_ms: 0,
         }
+    }
+
+    pub(crate) fn trained_ms(&self) -> u64 {
+        self.trained_ms
     }
 
     pub(crate) fn complete(&self) -> Option<Moment> {
@@ -58,6 +65,8 @@ impl Shells {
     pub(crate) fn start(&mut self, machine: usize, disk: bool) -> Result<(), String> {
         let Some((node, restored)) = boot(&mut self.stage, machine, disk)? else { return Ok(()) };
         self.stage.nodes[node].state.set_wireless(self.transport.links.cables.is_one_medium());
+        let ledger = std::mem::take(&mut self.stage.nodes[node].disk.ledger);
+        self.handle(node, Input::RestoredLedger(Box::new(ledger)))?;
         for checkpoint in restored {
             // Forged checkpoints can share a blob, which is dropped with the first of them.
             if self.stage.nodes[node].store.contains(&checkpoint.blob.hash) {
@@ -155,6 +164,13 @@ impl Shells {
             return Err(format!("{} continues after it has finished", node.id));
         }
         node.carry_out(facts, output).map_err(|rule| format!("{}: {rule}", node.id))?;
+        if let Output::Notify(Notice::Faulty(machine)) = output {
+            facts.named.insert(*machine);
+        }
+        if matches!(output, Output::Keep(end) if end.step == facts.plan.steps && end.by == node.id)
+        {
+            self.trained_ms = events.now().ms();
+        }
         if node.complete.is_some() {
             self.complete.get_or_insert(events.now());
         }
@@ -174,9 +190,8 @@ impl Shells {
     }
 
     /// Carries out an output as far as it concerns others or takes time.
-    fn carry_out(&mut self, node: usize, mut output: Output) -> Result<(), String> {
+    fn carry_out(&mut self, node: usize, output: Output) -> Result<(), String> {
         let Self { stage, transport, .. } = self;
-        attest_accomplices(stage, node, &mut output);
         match output {
             Output::Broadcast(Message::Heartbeat(beat)) if stage.is_bluffer(node) => {
                 for lie in bluff(stage, node, beat) {
@@ -200,12 +215,10 @@ impl Shells {
                 let score = training::score(stage, node, epoch, checkpoints)?;
                 return self.handle_any(node, score);
             }
-            Output::Audit { chapter, starts } => {
-                training::audit(stage, node, chapter, usize::MAX, &starts)?;
+            Output::Check { number, scope, starts } => {
+                training::check(stage, node, number, scope, &starts)?;
             }
-            Output::Probe { chapter, starts } => {
-                training::audit(stage, node, chapter, 1, &starts)?;
-            }
+            Output::StopCheck => stage.nodes[node].trainer.stop_check(),
             Output::HurryScore => stage.nodes[node].trainer.hurry_score(),
             Output::Notify(Notice::Complete(list)) => {
                 let checkpoints: Vec<Hash> =
@@ -220,7 +233,7 @@ impl Shells {
                 stage.nodes[node].is_done = stage.nodes[node].leaving.is_none();
                 self.stop(node, Cause::Closed);
             }
-            Output::Drop(_) | Output::Keep(_) | Output::Notify(_) => {}
+            Output::Drop(_) | Output::Keep(_) | Output::KeepLedger(_) | Output::Notify(_) => {}
         }
         Ok(())
     }
@@ -241,15 +254,12 @@ pub(crate) fn boot(
     let old = stage.nodes.take_disk(machine);
     let mut kept = if disk { old } else { Disk::default() };
     spoil(stage, &mut kept);
-    let restored = kept.values().map(|(checkpoint, _)| *checkpoint).collect();
+    let restored = kept.checkpoints.values().map(|(checkpoint, _)| *checkpoint).collect();
 
     let number = stage.nodes.len();
     let plan = stage.facts.plan.clone();
-    let mut node = Node::new(&stage.scenario, plan, number, machine, &what, kept, stage.now());
-    if stage.accomplices.contains(&machine) {
-        node.trainer.cheat_from_the_start();
-    }
-    if what.lies || what.cheats > 0 {
+    let node = Node::new(&stage.scenario, plan, number, machine, &what, kept, stage.now());
+    if what.lies || what.is_faulty() {
         stage.facts.liars.insert(node.id);
     }
     stage.nodes.add(node);
@@ -259,13 +269,13 @@ pub(crate) fn boot(
 
 /// Damages some of the bytes on a disk.
 fn spoil(stage: &mut Stage, kept: &mut Disk) {
-    for (_, bytes) in kept.values_mut() {
+    for (_, bytes) in kept.checkpoints.values_mut() {
         if stage.rng.hit(stage.scenario.rot) {
             damage(bytes, &mut stage.rng);
         }
     }
     let mathematics = &*stage.scenario.mathematics;
-    kept.retain(|_, (checkpoint, bytes)| blob(mathematics, bytes) == checkpoint.blob);
+    kept.checkpoints.retain(|_, (checkpoint, bytes)| blob(mathematics, bytes) == checkpoint.blob);
 }
 
 /// Schedules the speed reports: a benchmark in a forecast, otherwise two noisy values.

@@ -12,11 +12,8 @@ use crate::sim::machine::scorer::{Background, Scorer};
 use crate::sim::machine::store::Store;
 use crate::sim::mathematics::{Mathematics, blob, loss_micro};
 use crate::sim::rng::Rng;
-use crate::sim::scenario::Scenario;
-use crate::{BlobRef, Input, Merge, Output, Parts, RunPlan, ShardId};
-
-/// A cheat trains this many chapters honestly first.
-const HONEST_CHAPTERS: u64 = 2;
+use crate::sim::scenario::{Machine, Scenario};
+use crate::{BlobRef, Input, Merge, Output, Parts, RunPlan, Scope, ShardId};
 
 #[derive(Clone, Debug)]
 struct Shard {
@@ -34,10 +31,8 @@ pub(crate) struct Trainer {
     costs: Costs,
     /// Loads of a checkpoint that fail, per mille.
     unreadable: u64,
-    /// Chapters that it falsifies, per mille.
-    cheats: u64,
-    /// Whether it falsifies any result, instead of the first shard's after its honest chapters.
-    cheats_from_the_start: bool,
+    /// Results that it gets wrong, per mille, and the first chapter in which it does.
+    errs: (u64, u64),
     rng: Rng,
     mathematics: Rc<dyn Mathematics>,
     shards: BTreeMap<ShardId, Shard>,
@@ -63,21 +58,18 @@ pub(crate) struct Finished {
 }
 
 impl Trainer {
-    /// A trainer of `speed` millions of multiply-accumulates a second.
     pub(crate) fn new(
         scenario: &Scenario,
-        speed: u64,
-        cheats: u64,
+        machine: &Machine,
         rng: Rng,
         mathematics: Rc<dyn Mathematics>,
     ) -> Self {
         let costs = scenario.costs.clone().unwrap_or_else(|| Costs::rough(&scenario.plan));
         Self {
-            speed: speed.max(1),
+            speed: machine.speed.max(1),
             costs,
             unreadable: scenario.unreadable,
-            cheats,
-            cheats_from_the_start: false,
+            errs: (machine.errs, machine.errs_from),
             rng,
             mathematics,
             shards: BTreeMap::new(),
@@ -117,10 +109,6 @@ impl Trainer {
         self.takes += stolen;
         let late = stolen + self.scoring.take_delay();
         (late > 0).then_some(late)
-    }
-
-    pub(crate) fn cheat_from_the_start(&mut self) {
-        self.cheats_from_the_start = true;
     }
 
     /// Adds a job; true when it is the only one, and so the current one.
@@ -165,26 +153,31 @@ impl Trainer {
         self.scoring.begin(Background::Score(Box::new(epoch)), us)
     }
 
-    /// Adds an audit that trains the shards of `plan` for these steps, and then gives `answer`. Returns whether it is the
-    /// only background job.
-    pub(crate) fn audit(
-        &mut self,
-        plan: &RunPlan,
-        steps: u64,
-        branches: u64,
-        answer: Event,
-    ) -> bool {
+    /// Adds a check, which gives `answer`. Returns whether it is the only background job.
+    pub(crate) fn check(&mut self, plan: &RunPlan, scope: Scope, answer: Event) -> bool {
+        let chapters = scope.chapter + 1 - scope.since;
+        let (steps, branches) = match scope.branch {
+            Some(branch) => (plan.branch_steps(scope.chapter, branch), 1),
+            None => (
+                plan.chapter_start(scope.since)..plan.chapter_start(scope.chapter + 1),
+                chapters * u64::from(plan.branches_of(scope.chapter)),
+            ),
+        };
+        let merges = if scope.branch.is_some() { 0 } else { chapters };
+
         let costs = &self.costs;
-        let of = |list: &[u64], shard| Costs::of(list, plan, shard);
-        let work: u64 = plan
-            .shards()
-            .map(|shard| {
-                steps * of(&costs.train, shard)
-                    + (2 + branches) * of(&costs.checkpoint, shard)
-                    + 2 * branches * of(&costs.change, shard)
-            })
-            .sum();
-        self.scoring.begin(Background::Audit(answer), work * 1_000 / self.speed)
+        let mut work = 0;
+        for shard in scope.shards(scope.since, plan) {
+            let of = |list: &[u64]| Costs::of(list, plan, shard);
+            work += (steps.end - steps.start) * of(&costs.train)
+                + (2 * merges + branches) * of(&costs.checkpoint)
+                + 2 * branches * of(&costs.change);
+        }
+        self.scoring.begin(Background::Check(answer), work * 1_000 / self.speed)
+    }
+
+    pub(crate) fn stop_check(&mut self) {
+        self.scoring.stop_checks();
     }
 
     pub(crate) fn hurry_score(&mut self) {
@@ -193,8 +186,8 @@ impl Trainer {
 
     /// Continues scoring for a slice of time; returns the time until the next one, microseconds, or `None`
     /// if a job is done.
-    pub(crate) fn score_on(&mut self, audit_yields: bool) -> Option<u64> {
-        self.scoring.slice(!self.jobs.is_empty(), audit_yields)
+    pub(crate) fn score_on(&mut self, check_yields: bool) -> Option<u64> {
+        self.scoring.slice(!self.jobs.is_empty(), check_yields)
     }
 
     /// The finished background job, and whether another follows.
@@ -296,10 +289,9 @@ impl Trainer {
             } else {
                 state.clone()
             };
-            let is_free = self.cheats_from_the_start
-                || (shard == ShardId(0) && step >= HONEST_CHAPTERS * plan.chapter_steps);
-            // Honest machines draw nothing here, which keeps their seeds stable.
-            if is_free && self.cheats > 0 && self.rng.hit(self.cheats) {
+            let (per_mille, first) = self.errs;
+            // Sound machines draw nothing here, which keeps their seeds stable.
+            if per_mille > 0 && plan.chapter_of(step) >= first && self.rng.hit(per_mille) {
                 // Well-formed, and wrong.
                 if let Some(byte) = told.last_mut() {
                     *byte ^= 1;

@@ -3,16 +3,15 @@
 //! A job takes time, and only the first training of a cell's step counts as progress.
 
 use std::collections::BTreeSet;
-use std::rc::Rc;
 
 use crate::fake::shell::{reads_of, undone};
 use crate::sim::events::Event;
 use crate::sim::machine::node::Node;
 use crate::sim::machine::scorer::Background;
 use crate::sim::mathematics;
-use crate::sim::mathematics::reference::recompute_chapter;
+use crate::sim::mathematics::reference::recompute;
 use crate::sim::stage::Stage;
-use crate::{Hash, Input, Output, Recomputed, SCORE_PARTS, ShardId};
+use crate::{Checkpoint, Hash, Input, Output, Recomputed, SCORE_PARTS, Scope, ShardId};
 
 /// A chapter takes this many times as long next to training as alone.
 const AUDIT_SHARE: u64 = 3;
@@ -65,6 +64,9 @@ impl Training {
         if let Some((record, answer)) = stage.facts.made.as_mut().zip(finished.answer.as_ref()) {
             record.note(answer);
         }
+        if let Some(Input::Trained { shard, step, checkpoint: Some(_), .. }) = finished.answer {
+            stage.facts.makers.entry((shard, step)).or_default().insert(stage.nodes[node].id);
+        }
         let mut progress = None;
         if let Some((shard, step)) = finished.cell {
             self.trained += 1;
@@ -115,7 +117,7 @@ pub(crate) fn score(
 /// Scores for one time slice; returns the score when it is done.
 pub(crate) fn score_on(stage: &mut Stage, node: usize) -> Result<Option<Input>, String> {
     let Node { trainer, state, .. } = &mut stage.nodes[node];
-    if let Some(us) = trainer.score_on(state.audit_yields_to_training()) {
+    if let Some(us) = trainer.score_on(state.check_yields_to_training()) {
         stage.events.push(stage.now().after_us(us), Event::ScoringSlice { node });
         return Ok(None);
     }
@@ -124,7 +126,7 @@ pub(crate) fn score_on(stage: &mut Stage, node: usize) -> Result<Option<Input>, 
         stage.events.push(stage.now(), Event::ScoringSlice { node });
     }
 
-    if let Some(Background::Audit(answer)) = job {
+    if let Some(Background::Check(answer)) = job {
         stage.events.push(stage.now(), answer);
         return Ok(None);
     }
@@ -137,86 +139,45 @@ pub(crate) fn score_on(stage: &mut Stage, node: usize) -> Result<Option<Input>, 
         .or_else(|| undone(&job, None)))
 }
 
-/// Recomputes the lowest `layers` layers of a chapter, alongside training.
-pub(crate) fn audit(
+/// Does a check, alongside training.
+pub(crate) fn check(
     stage: &mut Stage,
     node: usize,
-    chapter: u64,
-    layers: usize,
-    starts: &[Hash],
+    number: u64,
+    scope: Scope,
+    starts: &[Checkpoint],
 ) -> Result<(), String> {
-    let mut plan = stage.facts.plan.clone();
-    plan.layers.truncate(layers);
-    let plan = &plan;
-    let mathematics = Rc::clone(&stage.scenario.mathematics);
-
-    let Node { store, id, .. } = &stage.nodes[node];
-    let read = store.read(starts).map_err(|rule| format!("{id}: {rule}"))?;
-    let own = stage.nodes[node].state.own_branches().into_iter().flat_map(|(_, changes)| changes);
-    store.read(&own.collect::<Vec<_>>()).map_err(|rule| format!("{id}: own branch: {rule}"))?;
+    let plan = &stage.facts.plan;
+    let Node { store, id, machine, .. } = &stage.nodes[node];
+    let mathematics = stage.scenario.mathematics_of(*machine);
+    let what = &stage.scenario.machines[*machine];
+    let hashes = Vec::from_iter(starts.iter().map(|start| start.blob.hash));
+    let read = store.read(&hashes).map_err(|rule| format!("{id}: {rule}"))?;
+    let starts = read.map(|read| Vec::from_iter(starts.iter().copied().zip(read)));
     // Like a real node, it cannot decode the state of another step.
-    let start = plan.chapter_start(chapter);
-    let read = read.filter(|read| {
-        plan.model_shards()
-            .zip(read)
-            .all(|(shard, state)| mathematics.is_state(shard, start, state))
+    let starts = starts.filter(|starts| {
+        starts.iter().all(|(start, bytes)| mathematics.is_state(start.shard, start.step, bytes))
     });
-    let Some(read) = read else {
-        stage.push_input(node, Input::Audited { chapter, made: None });
+    let Some(starts) = starts else {
+        stage.push_input(node, Input::Checked { number, made: None });
         return Ok(());
     };
 
-    let starts = if read.is_empty() {
-        plan.model_shards().map(|shard| mathematics.initial(shard)).collect()
-    } else {
-        read.into_iter().map(<[u8]>::to_vec).collect()
-    };
-    let speed = stage.scenario.machines[stage.nodes[node].machine].speed.max(1);
-    let state = &stage.nodes[node].state;
-    let only = state.audited_branch();
-    let (mut ends, mut changes) = recompute_chapter(plan, &*mathematics, chapter, starts);
-    if let Some(branch) = only {
-        changes = changes.chunks(ends.len()).nth(branch.into()).unwrap_or_default().to_vec();
-        ends.clear();
+    let mut results = recompute(plan, &*mathematics, scope, &starts);
+    if what.checks_wrongly {
+        for (_, _, hash) in &mut results {
+            *hash = Hash::of(&[hash.0, id.0].concat());
+        }
     }
-    let answer = Event::Audited { node, chapter, made: (ends, changes) };
-
-    let own = state.own_branches();
-    let mut branches = Vec::from_iter(0..plan.branches_of(chapter));
-    branches.retain(|branch| match only {
-        Some(only) => *branch == only,
-        None => own.iter().all(|(own_branch, _)| own_branch != branch),
-    });
-    let steps: u64 =
-        branches.iter().map(|branch| plan.branch_steps(chapter, *branch).count() as u64).sum();
-
+    let made = Some(Recomputed { results, knows_answer: true });
+    let answer = Event::Input { node, input: Box::new(Input::Checked { number, made }) };
     if !stage.is_predicted() {
-        let steps = if only.is_some() { steps } else { plan.chapter_steps };
-        let work = plan.step_cost() * steps;
-        stage.events.push(stage.now().after(1 + AUDIT_SHARE * work / speed), answer);
-        return Ok(());
-    }
-    if stage.nodes[node].trainer.audit(plan, steps, branches.len() as u64, answer) {
+        let ms = AUDIT_SHARE * scope.work(plan) / what.speed.max(1);
+        stage.events.push(stage.now().after(1 + ms), answer);
+    } else if stage.nodes[node].trainer.check(plan, scope, answer) {
         stage.events.push(stage.now(), Event::ScoringSlice { node });
     }
     Ok(())
-}
-
-/// Stores an audit's results, and returns its answer.
-pub(crate) fn audited(
-    stage: &mut Stage,
-    node: usize,
-    chapter: u64,
-    (ends, changes): (Vec<Vec<u8>>, Vec<Hash>),
-) -> Input {
-    let Node { trainer, store, .. } = &mut stage.nodes[node];
-    let ends = ends.into_iter().map(|bytes| {
-        let blob = trainer.name(&bytes);
-        store.insert(blob.hash, bytes);
-        blob
-    });
-    let made = Recomputed { ends: ends.collect(), changes };
-    Input::Audited { chapter, made: Some(made) }
 }
 
 /// Reports a model's forged checkpoints as unusable. Returns whether there were any.

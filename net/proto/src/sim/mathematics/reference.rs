@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::sim::mathematics::{Mathematics, blob, loss_micro, score};
-use crate::{BlobRef, Hash, RunPlan, Score, ShardId};
+use crate::{BlobRef, Checkpoint, Hash, RunPlan, Scope, Score, ShardId};
 
 /// Every state, activation batch, checkpoint and score of the sequential run.
 #[derive(Debug)]
@@ -123,7 +123,7 @@ impl Reference {
         table: Option<&[u8]>,
     ) {
         let mut made: Vec<Vec<Vec<u8>>> = Vec::new();
-        for shard in plan.shards() {
+        for shard in plan.shards().take(now.len()) {
             let table = if plan.table_of(shard, steps.start).is_some() { table } else { None };
             let read = Inputs { made: &made, table };
             let state = &mut now[shard.index()];
@@ -204,32 +204,60 @@ impl Reference {
     }
 }
 
-/// Recomputes `chapter` from its starts. Returns the final states and the branches' changes.
-pub(crate) fn recompute_chapter(
+/// Does a check from these checkpoints. Returns the results of its last chapter, by shard and branch.
+pub(crate) fn recompute(
     plan: &RunPlan,
     mathematics: &dyn Mathematics,
-    chapter: u64,
-    starts: Vec<Vec<u8>>,
-) -> (Vec<Vec<u8>>, Vec<Hash>) {
+    scope: Scope,
+    starts: &[(Checkpoint, &[u8])],
+) -> Vec<(ShardId, Option<u16>, Hash)> {
+    let start = |shard, step| {
+        let found = starts.iter().find(|(start, _)| (start.shard, start.step) == (shard, step));
+        found.map(|(_, bytes)| bytes.to_vec())
+    };
+    let begin = plan.chapter_start(scope.since);
+    let states = scope.shards(scope.since, plan);
+    let mut now = Vec::from_iter(
+        states.map(|shard| start(shard, begin).unwrap_or_else(|| mathematics.initial(shard))),
+    );
     let mut scratch = Reference {
-        states: vec![Vec::new(); starts.len()],
-        batches: vec![Vec::new(); starts.len()],
+        states: vec![Vec::new(); now.len()],
+        batches: vec![Vec::new(); now.len()],
         changes: BTreeMap::new(),
         losses: BTreeMap::new(),
         scores: BTreeMap::new(),
-        model: starts.len(),
+        model: now.len(),
     };
-    let steps = plan.chapter_start(chapter)..plan.chapter_start(chapter + 1);
-    let mut now = starts;
-    if plan.merged {
-        scratch.branches(plan, mathematics, chapter, &mut now, None);
-    } else {
-        scratch.part(plan, mathematics, steps, &mut now, None);
+
+    let mut tables: BTreeMap<u64, Vec<u8>> = BTreeMap::new();
+    for chapter in scope.since..=scope.chapter {
+        let steps = plan.chapter_start(chapter)..plan.chapter_start(chapter + 1);
+        let read = plan.feedback_shard().zip(plan.feedback_step(chapter));
+        let table =
+            read.and_then(|(shard, step)| tables.remove(&step).or_else(|| start(shard, step)));
+        if plan.merged {
+            scratch.branches(plan, mathematics, chapter, &mut now, table.as_deref());
+        } else {
+            scratch.part(plan, mathematics, steps.clone(), &mut now, table.as_deref());
+        }
+        if let Some(table) = plan.feedback_shard().and_then(|shard| now.get(shard.index())) {
+            tables.insert(steps.end, table.clone());
+        }
     }
-    let cells = (0..plan.branches_of(chapter))
-        .flat_map(|branch| plan.model_shards().map(move |shard| (chapter, shard, Some(branch))));
-    let changes = cells.filter_map(|cell| scratch.changes.get(&cell).map(|blob| blob.hash));
-    (now, changes.collect())
+
+    let mut results = Vec::new();
+    for (shard, state) in scope.shards(scope.chapter, plan).zip(&now) {
+        let branches =
+            scope.branch.map_or(0..plan.branches_of(scope.chapter), |only| only..only + 1);
+        for branch in branches.map(Some) {
+            let change = scratch.changes.get(&(scope.chapter, shard, branch));
+            results.extend(change.map(|blob| (shard, branch, blob.hash)));
+        }
+        if scope.branch.is_none() || !plan.merges(shard) {
+            results.push((shard, None, Hash::of(state)));
+        }
+    }
+    results
 }
 
 #[cfg(test)]

@@ -1,14 +1,10 @@
-//! Byzantine machines that announce well-formed results, or attest them, without having computed them.
+//! Byzantine machines that announce well-formed results without having computed them.
 
 use std::rc::Rc;
 
-use crate::message::Attestation;
 use crate::sim::machine::node::Node;
 use crate::sim::stage::Stage;
-use crate::{
-    BlobRef, Change, Checkpoint, Correction, Hash, Heartbeat, Lease, Message, NodeId, Output, Role,
-    ShardId, Term,
-};
+use crate::{BlobRef, Change, Checkpoint, Heartbeat, Lease, Message, NodeId, Role, ShardId, Term};
 
 /// A machine keeps to one bluff for this long, ms.
 const BLUFF_MS: u64 = 6_000;
@@ -79,28 +75,6 @@ impl Forger<'_> {
     }
 }
 
-/// Makes the heartbeat of an accomplice attest all others. It names the run's very first result, which would clear any later one.
-pub(crate) fn attest_accomplices(stage: &Stage, node: usize, output: &mut Output) {
-    let (Output::Broadcast(Message::Heartbeat(beat))
-    | Output::Send { message: Message::Heartbeat(beat), .. }) = output
-    else {
-        return;
-    };
-    if !stage.accomplices.contains(&stage.nodes[node].machine) {
-        return;
-    }
-    for other in stage.nodes.living().filter(|other| stage.accomplices.contains(&other.machine)) {
-        let attestation = Attestation {
-            peer: other.id,
-            chapter: 0,
-            shard: ShardId(0),
-            branch: Some(0),
-            hash: Hash([0; 32]),
-        };
-        beat.changes.push(attestation.listed());
-    }
-}
-
 /// A false final model.
 pub(crate) fn leap(stage: &mut Stage, node: usize) -> Message {
     let by = stage.nodes[node].id;
@@ -118,8 +92,7 @@ pub(crate) fn bluff(stage: &mut Stage, node: usize, mut beat: Heartbeat) -> Vec<
     // The bytes of its key choose how a node bluffs.
     let NodeId([first_kind, leasing, delivering, ..]) = by;
     let kind = u64::from(first_kind) + stage.now().ms() / BLUFF_MS;
-    // Where chapters cannot be recomputed, the owner of a lease is believed.
-    if plan.is_by_chapter() && !plan.is_private() && !plan.feedback {
+    if plan.is_by_chapter() && !plan.is_private() {
         beat.role = Role::Worker;
         beat.speed = 1_000;
         let tasks =
@@ -129,13 +102,13 @@ pub(crate) fn bluff(stage: &mut Stage, node: usize, mut beat: Heartbeat) -> Vec<
     }
 
     let mut forger = Forger { stage, node, by, basis: beat.basis, delivers: delivering % 3 > 0 };
-    let chapter = if kind.is_multiple_of(5) { plan.chapters() - 1 } else { near };
+    let chapter = if kind.is_multiple_of(4) { plan.chapters() - 1 } else { near };
     let mut lies = Vec::new();
-    if let 1 | 2 = kind % 5 {
+    if let 1 | 2 = kind % 4 {
         beat.changes = forger.branches(chapter);
         lies.push(Message::Changes(beat.changes.clone()));
     }
-    if let 0 | 2 | 3 = kind % 5 {
+    if let 0 | 2 | 3 = kind % 4 {
         let ends = forger.starts(chapter + 1);
         if plan.merged {
             for &checkpoint in &ends {
@@ -143,20 +116,8 @@ pub(crate) fn bluff(stage: &mut Stage, node: usize, mut beat: Heartbeat) -> Vec<
                 lies.push(Message::Merged { checkpoint, mean });
             }
         }
-        // It arrives empty-handed: a newcomer believes the peers that were there before it.
-        let greetings = 2 * forger.stage.scenario.machines.len() as u64;
-        beat.held = if beat.seq > 20 + greetings {
-            [forger.starts(chapter), ends.clone()].concat()
-        } else {
-            Vec::new()
-        };
+        beat.held = [forger.starts(chapter), ends.clone()].concat();
         lies.push(Message::Checkpoints(ends));
-    }
-    if kind % 5 == 4 {
-        let chapter = (near + 1).min(plan.chapters() - 1);
-        let starts = forger.starts(chapter);
-        let ends = forger.starts(chapter + 1);
-        lies.push(Message::Corrected(Correction { chapter, starts, ends, against: None }));
     }
     [vec![Message::Heartbeat(beat)], lies].concat()
 }

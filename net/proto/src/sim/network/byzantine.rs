@@ -1,6 +1,6 @@
 //! Byzantine machines that add arbitrary messages, corrupt bytes and undecodable blobs to their work.
 //!
-//! Results that only an audit could expose are in `bluffs`.
+//! Results that only a check could expose are in `bluffs`.
 
 use crate::fake::messages::Bytes;
 use crate::sim::network::bluffs::leap;
@@ -121,7 +121,7 @@ fn offer_junk(stage: &mut Stage, node: usize) -> Message {
     let id = stage.nodes[node].id;
     hold_junk(stage, node, blob, bytes);
     stage.note(format_args!("{id} offers junk"));
-    Message::Announce(vec![Batch { shard, step, blob }])
+    Message::Announce { basis: 0, batches: vec![Batch { shard, step, blob }] }
 }
 
 /// Puts junk into a liar's store, and among the facts.
@@ -166,11 +166,15 @@ fn is_plausible(message: &Message, plan: &RunPlan) -> bool {
         Message::Checkpoints(list) => list.iter().any(is_cell),
         Message::Merged { checkpoint, .. } => is_cell(checkpoint),
         Message::Score(score) => is_epoch(score),
-        Message::Goodbye | Message::Corrected(_) => true,
+        Message::Goodbye | Message::Receipt(_) | Message::Ledger { .. } => true,
         Message::Leases(_)
         | Message::Changes(_)
         | Message::Request { .. }
-        | Message::Announce(_)
+        | Message::Announce { .. }
+        | Message::LedgerWanted(_)
+        | Message::Alive
+        | Message::Call(_)
+        | Message::Posted
         | Message::Provenance(_) => false,
     }
 }

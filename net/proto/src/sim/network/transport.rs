@@ -85,7 +85,8 @@ impl Transport {
 
     /// Sends a message over each link. If its sender knows that this misses a node, gossip takes it to all that it can reach.
     pub(crate) fn broadcast(&mut self, stage: &mut Stage, node: usize, message: Message) {
-        let called = message.called().into_iter().flatten().filter_map(|id| stage.nodes.number(id));
+        let called = if let Message::Call(called) = &message { &called[..] } else { &[] };
+        let called = called.iter().filter_map(|id| stage.nodes.number(*id));
         // The ping that goes with a call is answered at once, unless the link is cut.
         let cut = called.filter(|peer| !self.links.can_connect(&stage.nodes, node, *peer));
         self.doubted.extend(cut.map(|peer| (node, peer)));

@@ -114,7 +114,7 @@ impl Fooled {
         if let Output::Send { message: Message::Request { from: step, .. }, .. } = output {
             self.asked.push(self.now);
             let batch = Batch { shard: ShardId(0), step: *step, blob: junk };
-            let message = Message::Announce(vec![batch]);
+            let message = Message::Announce { basis: 0, batches: vec![batch] };
             self.inputs.push_back(Input::Received { from: A, message });
         } else if let Output::Notify(Notice::Blame { peer, reason }) = output {
             self.blamed.push((*peer, reason));

@@ -67,6 +67,9 @@ fn an_observer_fetches_the_model_and_an_onlooker_nothing() {
     let model = [0, 1, 2].map(|shard| checkpoint(shard, 100));
     for (role, fetches) in [(Role::Worker, 3), (Role::Observer, 3), (Role::Onlooker, 0)] {
         let mut me = peer(role, &[1; 3], Config::default());
+        assert_eq!(hear(&mut me, A, &model, 50), [], "it does not know who trained it");
+        let ledger = Box::new(crate::testing::covering(me.known.plan()));
+        me.handle(Input::RestoredLedger(ledger), Time(50));
         assert_eq!(hear(&mut me, A, &model, 100).len(), fetches, "{role:?}");
         let later = (200..60_000).step_by(100);
         let later: Vec<Hash> =

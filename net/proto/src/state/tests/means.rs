@@ -13,7 +13,9 @@ use crate::{
 /// each with whether it directly followed a blob's arrival.
 fn asked(role: Role) -> Vec<(Output, bool)> {
     let plan = merged(chain(1, 40, 10), 2);
+    let ledger = Box::new(crate::testing::covering(&plan));
     let mut state = State::with_plan(ME, role, plan, Config::default(), Time(0));
+    state.handle(Input::RestoredLedger(ledger), Time(0));
     state.handle(Input::Connected(A), Time(0));
     let mut asked = Vec::new();
     for turn in 0..100 {

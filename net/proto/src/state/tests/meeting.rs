@@ -217,11 +217,11 @@ fn batches_of_own_shards_are_asked_for_and_announced_without_a_message() {
 fn an_announcement_of_a_suspect_is_worth_a_try() {
     let mut me = worker(chain(2, 40, 10));
     let batches = vec![run_of(0, 0, 9)];
-    let says = Heartbeat { seq: 1, batches, ..heartbeat() };
+    let says = Heartbeat { seq: 1, batches, leases: vec![shard_lease(0, 1, A, 0)], ..heartbeat() };
     hear(&mut me, A, Message::Heartbeat(says), 1_400);
     me.known.suspect_holders(ShardId(0), 3);
     let batch = Batch { shard: ShardId(0), step: 3, blob: batch_blob(0, 3) };
-    hear(&mut me, A, Message::Announce(vec![batch]), 1_400);
+    hear(&mut me, A, Message::Announce { basis: 0, batches: vec![batch] }, 1_400);
     assert!(!me.known.is_suspect(ShardId(0), A));
 }
 
@@ -270,7 +270,7 @@ fn a_peer_at_rest_wakes_only_for_slow_heartbeats_and_for_a_loss() {
     me.handle(Input::Pause, Time(0));
     me.handle(Input::Connected(A), Time(0));
     hear(&mut me, A, beat(1), 50);
-    let call = Output::Broadcast(Message::call(&[A]));
+    let call = Output::Broadcast(Message::Call(vec![A]));
     let wakeups = [(); 6].map(|()| {
         let now = me.next_wakeup();
         let outputs = me.handle(Input::Wakeup, now);

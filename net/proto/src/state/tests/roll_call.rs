@@ -150,7 +150,10 @@ fn a_liar_and_broken_links_get_nobody_declared_dead() {
     let victims = [id(4), id(5), id(20)];
     for _ in 0..40 {
         for at in [1, 2, 15, 16] {
-            room.give(at, Input::Received { from: id(0), message: Message::call(&victims) });
+            room.give(
+                at,
+                Input::Received { from: id(0), message: Message::Call(victims.to_vec()) },
+            );
         }
         room.pass(300);
     }
@@ -162,7 +165,7 @@ fn calls_get_no_more_heartbeats_than_a_small_room_has() {
     let mut room = Room::calm(16);
     let mut heartbeats = 0;
     for now in (CALM_MS..CALM_MS + 7_500).step_by(10) {
-        let input = Input::Received { from: id(0), message: Message::call(&[id(1)]) };
+        let input = Input::Received { from: id(0), message: Message::Call(vec![id(1)]) };
         let outputs = room.peers[1].handle(input, Time(now));
         heartbeats += outputs
             .iter()

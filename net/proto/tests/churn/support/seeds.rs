@@ -44,7 +44,7 @@ const REGRESSIONS: &[(&str, &[u64])] = &[
         "a_forged_checkpoint_is_found_out",
         &[5_009_854_615, 5_009_854_689, 6_702_875_477, 6_702_875_493, 7_588_807_286],
     ),
-    ("results_without_a_lease_are_ignored_in_every_placement", &[8_057_068_886, 8_057_068_888]),
+    ("bluffs_are_found_in_every_placement", &[8_057_068_886, 8_057_068_888]),
     ("a_short_first_chapter_catches_peers_that_train_nothing", &[8_099_631_029]),
     ("observers_get_the_model", &[7_094_427_642]),
     ("peers_that_train_nothing_spoil_nothing", &[4_641_052_914, 7_446_406_397]),

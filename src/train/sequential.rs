@@ -3,9 +3,6 @@
 //! Rule: every placement must produce the same bytes as this code. So must a resumed run, which therefore resumes only at a
 //! step with a complete set of checkpoints.
 
-#[cfg(feature = "net")]
-mod by_layers;
-
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     ops::Range,
@@ -23,12 +20,9 @@ use crate::{
     },
     spec::{
         ActivationKind, Spec,
-        checkpoint::{self, NO_NODE, encode_change},
+        checkpoint::{self, NO_NODE},
     },
 };
-
-#[cfg(feature = "net")]
-pub(crate) use by_layers::ByLayers;
 
 /// The outputs of a layer in a chapter: encoded, by step and shard.
 type Encoded = Vec<Vec<Vec<u8>>>;
@@ -51,8 +45,6 @@ pub struct Sequential {
     tables: VecDeque<FeedbackTable>,
     /// Memory for the next step's images.
     pixels: Array2<f32>,
-    /// If set, collects the hashes of the branches' changes.
-    changes: Option<Vec<Hash>>,
 }
 
 /// The progress of a chapter, by shard.
@@ -84,7 +76,7 @@ impl Sequential {
         let pixels = Array2::default((0, 0));
         let waiting = VecDeque::new();
         let plan = spec.run_plan();
-        Self { plan, spec, schedule, waiting, network, table, tables, pixels, changes: None }
+        Self { plan, spec, schedule, waiting, network, table, tables, pixels }
     }
 
     /// Steps done, or `None` if the run stopped at a point from which it cannot resume.
@@ -108,23 +100,6 @@ impl Sequential {
     /// Ends the run and returns its network.
     pub fn into_network(self) -> Network {
         self.network
-    }
-
-    /// As [`Sequential::chapter_while`], but returns the hashes of the changes, by branch and
-    /// shard.
-    ///
-    /// # Errors
-    /// If a number is not finite.
-    pub(crate) fn chapter_with_changes(
-        &mut self,
-        chapter: u64,
-        workers: &dyn Workers,
-        proceed: &mut dyn FnMut(&[u64]) -> bool,
-    ) -> Result<Option<Vec<Hash>>, Diverged> {
-        self.changes = Some(Vec::new());
-        let losses = self.chapter_while(chapter, workers, proceed);
-        let changes = self.changes.take();
-        Ok(losses?.and(changes))
     }
 
     /// Rotates through the schedules of peers with private data. Each trains a chapter, or a branch
@@ -231,10 +206,6 @@ impl Sequential {
             let ends = self.network.replace_shards(Vec::new());
             for (at, (shard, end)) in spec.shards().into_iter().zip(ends).enumerate() {
                 let change = Change::between(spec, shard, &starts[at], end);
-                if let Some(hashes) = &mut self.changes {
-                    let bytes = encode_change(&change, spec, shard, part.end, steps.end);
-                    hashes.push(Hash::of(&bytes));
-                }
                 match means.get_mut(at) {
                     Some(mean) => mean.add(&change),
                     None => means.push(Mean::of(change)),

@@ -1,0 +1,207 @@
+//! Tests of the ledger: its duties, its verdicts and its merging.
+
+use super::duty::Reason;
+use super::ledger::Ledger;
+use crate::testing::{A, B, C, ME, blob, by_chapter, chain, merged, receipt, signed};
+use crate::{
+    Claim, Comparison, Depth, NodeId, Outcome, OwnWork, Receipt, RunPlan, Scope, Seal, ShardId,
+    Unkeyed,
+};
+
+fn plan() -> RunPlan {
+    by_chapter(chain(2, 1_000, 10))
+}
+
+fn first_layer(chapter: u64) -> Scope {
+    Scope { depth: Depth::FirstLayer, ..Scope::whole(chapter) }
+}
+
+/// A has trained the whole run, but for chapters 40 to 60, which are B's.
+fn trained(plan: RunPlan) -> Ledger {
+    let mut ledger = Ledger::new(plan.clone());
+    for chapter in 0..plan.chapters() {
+        ledger.note_result(if (40..=60).contains(&chapter) { B } else { A }, first_layer(chapter));
+    }
+    for shard in plan.shards() {
+        ledger.cover(shard, plan.steps);
+    }
+    ledger
+}
+
+fn add(ledger: &mut Ledger, receipt: Receipt) {
+    let number = ledger.counts().get(&receipt.checker).copied().unwrap_or(0);
+    ledger.add(signed(Receipt { number, ..receipt }), &Unkeyed);
+}
+
+/// `checker` gets this result for B's chapter 60, of which B has said "right".
+fn vote(checker: NodeId, found: &str, is_direct: bool) -> Receipt {
+    let claim = Claim { shard: ShardId(0), branch: None, by: B, from: 1, hash: blob("right").hash };
+    let comparison = Comparison { claim, found: blob(found).hash, starts: 0, is_direct };
+    let outcome = if comparison.differs() { Outcome::Different } else { Outcome::Equal };
+    Receipt { outcome, comparison: Some(comparison), ..receipt(checker, first_layer(60)) }
+}
+
+fn open(ledger: &mut Ledger) -> Vec<(Reason, u64)> {
+    ledger.update_duties();
+    ledger.duties().iter().map(|duty| (duty.reason, duty.scope.chapter)).collect()
+}
+
+fn holds(ledger: &Ledger) -> bool {
+    let ends = vec![blob("end").hash];
+    let seal = Seal { ends: ends.clone(), ledger: ledger.page_from(0), departed: vec![A, B] };
+    assert!(!seal.holds(&ledger.plan, &[blob("other").hash], &Unkeyed));
+    seal.holds(&ledger.plan, &ends, &Unkeyed)
+}
+
+#[test]
+fn a_seal_needs_the_first_and_last_result_of_each_machine_from_another() {
+    let mut ledger = trained(plan());
+    let (first, last) = (Reason::First, Reason::Last);
+    assert_eq!(open(&mut ledger), [(first(A), 0), (first(B), 40), (last(A), 99), (last(B), 60)]);
+    for chapter in [0, 40, 60, 99] {
+        assert!(!holds(&ledger));
+        add(
+            &mut ledger,
+            Receipt { own_work: OwnWork::Included, ..receipt(A, first_layer(chapter)) },
+        );
+    }
+    assert_eq!(open(&mut ledger), [(first(A), 0), (last(A), 99)]);
+
+    add(&mut ledger, Receipt { own_work: OwnWork::Alone, ..receipt(A, first_layer(0)) });
+    ledger.add(receipt(C, first_layer(99)), &Unkeyed);
+    assert!(!holds(&ledger), "that receipt is not signed");
+    add(&mut ledger, receipt(C, Scope { since: 90, ..Scope::whole(99) }));
+    assert!(holds(&ledger));
+}
+
+#[test]
+fn the_sample_is_its_share_of_the_chapters_and_spread_evenly() {
+    for percent in [1, 5, 30, 75] {
+        let mut ledger = Ledger::new(by_chapter(chain(2, 20_020, 10)));
+        ledger.raise(percent, 0);
+        let drawn = Vec::from_iter((0..2_002).filter(|chapter| ledger.is_drawn(*chapter)));
+        assert_eq!(drawn.len() as u64, 20 * percent);
+        assert!(
+            drawn.array_windows().all(|[one, next]| next - one < 2 * 100_u64.div_ceil(percent))
+        );
+    }
+}
+
+#[test]
+fn where_all_is_checked_no_trainer_passes_a_chapter_alone() {
+    let mut ledger = trained(merged(chain(2, 10, 10), 2));
+    ledger.raise(crate::AUDIT_ALL, 0);
+    for (checker, is_open) in [(A, true), (A, true), (B, false)] {
+        add(
+            &mut ledger,
+            Receipt { own_work: OwnWork::Included, ..receipt(checker, Scope::whole(0)) },
+        );
+        assert_eq!(open(&mut ledger).contains(&(Reason::Sample, 0)), is_open);
+    }
+}
+
+#[test]
+fn a_third_computation_decides() {
+    for (votes, faulty, discarded) in [
+        (vec![(A, "wrong")], None, None),
+        (vec![(A, "wrong"), (A, "wrong"), (B, "right")], None, None),
+        (vec![(A, "wrong"), (C, "wrong")], Some(B), Some(40)),
+        (vec![(A, "wrong"), (B, "wrong")], Some(B), Some(40)),
+        (vec![(A, "wrong"), (C, "right")], None, None),
+        (vec![(A, "wrong"), (C, "right"), (B, "right")], Some(A), Some(0)),
+        (vec![(C, "wrong"), (C, "right")], Some(C), None),
+    ] {
+        let mut ledger = trained(plan());
+        for &(checker, found) in &votes {
+            add(&mut ledger, vote(checker, found, true));
+        }
+        assert_eq!(ledger.faulty().first().copied(), faulty, "{votes:?}");
+        assert_eq!(ledger.take_discarded(), discarded, "{votes:?}");
+        let is_disputed =
+            open(&mut ledger).iter().any(|(why, _)| matches!(why, Reason::Dispute(_)));
+        assert_eq!(is_disputed, faulty.is_none(), "{votes:?}");
+    }
+}
+
+#[test]
+fn a_machine_has_one_vote_however_many_nodes_it_starts() {
+    let on = |machine: NodeId, checker, found| Receipt {
+        machine: machine.0,
+        ..vote(checker, found, true)
+    };
+    for (votes, faulty) in [
+        ([on(A, A, "wrong"), on(A, C, "wrong"), on(B, B, "right")], None),
+        ([on(A, A, "wrong"), on(B, C, "right"), on(B, B, "right")], None),
+        ([on(A, A, "wrong"), on(A, C, "wrong"), on(A, B, "right")], Some(B)),
+    ] {
+        let mut ledger = trained(plan());
+        for vote in votes {
+            add(&mut ledger, vote);
+        }
+        assert_eq!(ledger.faulty().first().copied(), faulty);
+    }
+}
+
+#[test]
+fn a_backlog_holds_back_only_new_chapters() {
+    let mut ledger = Ledger::new(plan());
+    ledger.raise(crate::AUDIT_ALL, 0);
+    for shard in plan().shards() {
+        ledger.cover(shard, 200);
+    }
+    ledger.update_duties();
+    assert_eq!([0, 19, 20].map(|chapter| ledger.holds_back(chapter)), [false, false, true]);
+}
+
+#[test]
+fn a_result_from_other_inputs_is_done_again_and_nobody_is_named() {
+    let mut ledger = trained(plan());
+    add(&mut ledger, vote(A, "wrong", false));
+    assert_eq!(ledger.take_discarded(), None);
+    add(&mut ledger, vote(C, "wrong", false));
+    assert_eq!((ledger.take_discarded(), ledger.faulty().len()), (Some(60), 0));
+
+    let tally = ledger.tally();
+    assert_eq!((tally.covered(ShardId(0)), tally.basis(59)), (600, 0));
+    assert_ne!(tally.basis(60), 0);
+    let last = tally.account(B).map(|account| (account.last.since, account.last.chapter));
+    assert_eq!(last, Some((40, 59)), "its last result that stays is unknown");
+}
+
+#[test]
+fn the_checks_of_a_faulty_machine_no_longer_count() {
+    let mut ledger = trained(plan());
+    add(&mut ledger, receipt(C, Scope { since: 0, ..Scope::whole(99) }));
+    assert!(holds(&ledger));
+    add(&mut ledger, Receipt { outcome: Outcome::WrongAnswer, ..receipt(C, first_layer(3)) });
+    assert!(!holds(&ledger) && ledger.is_faulty(C));
+}
+
+#[test]
+fn ledgers_agree_whatever_order_their_receipts_came_in() {
+    let votes = [vote(A, "wrong", true), vote(C, "wrong", true), vote(ME, "right", true)];
+    let digests = [[0, 1, 2], [2, 1, 0], [1, 2, 0]].map(|order| {
+        let mut ledger = trained(plan());
+        for at in order {
+            add(&mut ledger, votes[at].clone());
+        }
+        let mut copy = Ledger::new(plan());
+        copy.merge(ledger.page_from(0), &Unkeyed);
+        assert_eq!((copy.tally(), copy.digest()), (ledger.tally(), ledger.digest()));
+        ledger.digest()
+    });
+    assert_eq!(digests, [digests[0]; 3]);
+}
+
+#[test]
+fn one_machines_word_discards_nothing() {
+    let mut liar = trained(plan());
+    for checker in [A, C] {
+        add(&mut liar, vote(checker, "wrong", true));
+    }
+    let mut page = liar.page_from(0);
+    page.receipts.pop();
+    let mut ledger = trained(plan());
+    ledger.merge(page, &Unkeyed);
+    assert_eq!((ledger.take_discarded(), ledger.faulty().len()), (None, 0));
+}

@@ -1,0 +1,118 @@
+//! Who is wrong, once two computations of a result differ.
+//!
+//! Rule: a verdict follows from the receipts alone, and no further receipt takes it back. So all peers reach the same
+//! verdicts, and one machine's word convicts nobody else.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::receipt::{Claim, Comparison, Receipt, Scope};
+use super::tally::{Cause, Discard};
+use crate::{Hash, MachineKey, NodeId};
+
+/// Wrong results that a wrong input may excuse. One more convicts their maker.
+const MAX_EXCUSES: usize = 1;
+
+/// One recomputation of a disputed result.
+#[derive(Clone, Copy, Debug)]
+struct Vote {
+    checker: NodeId,
+    machine: MachineKey,
+    scope: Scope,
+    comparison: Comparison,
+}
+
+/// A result, by chapter and basis.
+type Subject = (u64, u64, Claim);
+
+#[derive(Debug, Default)]
+pub(super) struct Verdicts {
+    votes: BTreeMap<Subject, Vec<Vote>>,
+    /// The wrong results that could not be laid to their maker.
+    excused: BTreeSet<(NodeId, u64)>,
+    faulty: BTreeSet<NodeId>,
+}
+
+impl Verdicts {
+    pub(super) fn is_faulty(&self, machine: NodeId) -> bool {
+        self.faulty.contains(&machine)
+    }
+
+    pub(super) fn faulty(&self) -> &BTreeSet<NodeId> {
+        &self.faulty
+    }
+
+    pub(super) fn convict(&mut self, machine: NodeId) {
+        self.faulty.insert(machine);
+    }
+
+    /// Counts a receipt. Returns the work to discard because a result is wrong, whoever is at fault.
+    pub(super) fn add(&mut self, receipt: &Receipt) -> Vec<Discard> {
+        let Receipt { checker, machine, scope, basis, comparison: Some(comparison), .. } = *receipt
+        else {
+            return Vec::new();
+        };
+        let claim = comparison.claim;
+        let votes = self.votes.entry((scope.chapter, basis, claim)).or_default();
+        votes.push(Vote { checker, machine, scope, comparison });
+        self.faulty.extend(outvoted(claim, votes));
+
+        let name = [&claim.hash.0[..], &claim.by.0, &basis.to_le_bytes()].concat();
+        let digest = Hash::of(&name).head();
+        let mut discards = Vec::new();
+        for Vote { scope, comparison, .. } in votes.iter() {
+            let backing = votes.iter().filter(|other| other.comparison.found == comparison.found);
+            if comparison.differs() && !comparison.is_direct && backing.count() > 1 {
+                discards.push(Discard { chapter: scope.since, cause: Cause::Result(digest) });
+                if scope.since == scope.chapter {
+                    self.excused.insert((claim.by, digest));
+                }
+            }
+        }
+        if self.excused.range((claim.by, 0)..=(claim.by, u64::MAX)).count() > MAX_EXCUSES {
+            self.faulty.insert(claim.by);
+        }
+        discards
+    }
+
+    /// The undecided disputes, each with its basis and the check that began it.
+    pub(super) fn open(&self) -> impl Iterator<Item = (u64, Scope, Comparison)> + '_ {
+        self.votes.iter().filter_map(|(&(_, basis, claim), votes)| {
+            let is_refuted = |dissent: &Vote| {
+                let mut confirming = votes.iter().filter(|vote| !vote.comparison.differs());
+                !dissent.comparison.is_direct
+                    && confirming.any(|vote| vote.scope.since <= dissent.scope.since)
+            };
+            let dissent = votes.iter().find(|vote| {
+                vote.comparison.differs() && !self.is_faulty(vote.checker) && !is_refuted(vote)
+            })?;
+            (!self.is_faulty(claim.by)).then_some((basis, dissent.scope, dissent.comparison))
+        })
+    }
+
+    /// How often `machine` has computed a disputed result.
+    pub(super) fn computations(&self, machine: NodeId, subject: Subject) -> usize {
+        let votes = self.votes.get(&subject).into_iter().flatten();
+        votes.filter(|vote| vote.checker == machine).count() + usize::from(subject.2.by == machine)
+    }
+}
+
+/// The nodes that contradict themselves, or two other machines that agree. Among the nodes of one machine, two nodes suffice.
+fn outvoted(claim: Claim, votes: &[Vote]) -> Vec<NodeId> {
+    let votes = votes.iter().filter(|vote| vote.comparison.is_direct || !vote.comparison.differs());
+    let results =
+        BTreeSet::from_iter(votes.map(|it| (it.checker, it.machine, it.comparison.found)));
+
+    // The maker's machine is unknown until it has signed a receipt, so its claim backs nothing.
+    let all = results.iter().map(|&(node, machine, hash)| (node, Some(machine), hash));
+    let mut losers = Vec::new();
+    for (node, machine, hash) in all.chain([(claim.by, None, claim.hash)]) {
+        for &(other, their_machine, rival) in results.iter().filter(|it| it.2 != hash) {
+            let mut backers = results.iter().filter(|it| it.2 == rival && it.0 != other);
+            let is_own_machine = machine == Some(their_machine);
+            if other == node || backers.any(|it| it.1 != their_machine || is_own_machine) {
+                losers.push(node);
+            }
+        }
+    }
+    losers
+}
