@@ -57,13 +57,18 @@ pub(crate) fn read_ledger(run: &Path) -> Result<Option<Page>, StoreError> {
     })
 }
 
+/// The final checkpoints that the seal in a run's folder names; none without a seal.
+pub(super) fn sealed_ends(run: &Path) -> Vec<Hash> {
+    SealedModel::read(run).map(|it| it.seal.ends).unwrap_or_default()
+}
+
 /// Whether the nodes that trained these checkpoints, in this run's folder, have no seal for them.
 pub(crate) fn lacks_seal<'a>(run: &Path, stored: impl Iterator<Item = &'a Checkpoint>) -> bool {
     let mut trained = stored.filter(|checkpoint| checkpoint.by != NO_NODE).peekable();
     if trained.peek().is_none() || !has_ledger(run) {
         return false;
     }
-    let sealed = SealedModel::read(run).map(|it| it.seal.ends).unwrap_or_default();
+    let sealed = sealed_ends(run);
     !trained.any(|checkpoint| sealed.contains(&checkpoint.blob.hash))
 }
 

@@ -36,7 +36,7 @@ pub(crate) struct Bench<'a> {
     pub(crate) workers: &'a dyn Workers,
     /// Lends scratch memory for one step.
     pub(crate) buffers: &'a dyn Fn() -> MutexGuard<'a, Buffers>,
-    /// Is asked before each step.
+    /// Called before each step; false stops the check.
     pub(crate) proceed: &'a dyn Fn() -> bool,
 }
 

@@ -20,7 +20,7 @@ impl InjectedFault {
         Some(Self { every: every.parse().ok()?, from: from.parse().ok()?, results: 0 })
     }
 
-    /// Is given each state that ends a branch.
+    /// Called with the state at the end of each branch.
     pub(super) fn spoil(&mut self, state: &mut ShardState) {
         self.results += u64::from(state.step > self.from);
         if self.results > 0 && self.results.is_multiple_of(self.every) {

@@ -142,7 +142,7 @@ impl Bytes<'_> {
         let comparison =
             Comparison { claim, found: self.blob().hash, starts: 0, is_direct: self.bit() };
         let outcomes =
-            [Outcome::Equal, Outcome::Confirmed, Outcome::Different, Outcome::WrongAnswer];
+            [Outcome::Equal, Outcome::Incomplete, Outcome::Different, Outcome::WrongAnswer];
         let mut receipt = Receipt {
             checker: self.peer(),
             machine: self.peer().0,

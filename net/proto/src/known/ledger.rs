@@ -177,7 +177,7 @@ impl Known {
             return false;
         }
 
-        // Merging is a small part of a trainer's work, and a whole chapter would be dear to check.
+        // Merging is a small part of a trainer's work, and a whole chapter would be expensive to check.
         let account = self.ledger.tally().account(by);
         let is_trainer = is_merge && account.is_some_and(|it| it.first.chapter <= chapter);
         let is_inherited = step <= self.ledger.tally().inherited;

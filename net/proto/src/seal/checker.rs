@@ -146,8 +146,8 @@ impl Checker {
         let is_spoiled = |since| self.failures.get(&since).is_some_and(|it| *it >= MAX_FAILURES);
         let work = Work::of(&duty, is_spoiled, known)?;
         // The starts and results may only be late.
-        let is_hasty = work.is_detour(&duty) && waited_ms < known.config().silent_ms;
-        (!is_hasty).then_some(Job { duty, work, own_work: turn.own_work, number: None })
+        let is_premature = work.is_detour(&duty) && waited_ms < known.config().silent_ms;
+        (!is_premature).then_some(Job { duty, work, own_work: turn.own_work, number: None })
     }
 
     /// The earliest chapter that a spare peer can still check.

@@ -134,7 +134,7 @@ impl Work {
         let outcome = if differs {
             Outcome::Different
         } else if !is_compared {
-            Outcome::Confirmed
+            Outcome::Incomplete
         } else {
             Outcome::Equal
         };

@@ -187,7 +187,7 @@ impl Ledger {
                 let key = (since == chapter).then_some(chapter);
                 self.passed.entry(key).or_default().push(self.receipts.len());
             }
-            Outcome::Confirmed | Outcome::Different => {}
+            Outcome::Incomplete | Outcome::Different => {}
             Outcome::WrongAnswer => self.verdicts.convict(receipt.checker),
         }
         for discard in self.verdicts.add(&receipt) {

@@ -1,17 +1,17 @@
 //! No model without a seal: the evidence that the machines which trained it computed rightly.
 //!
 //! Each peer keeps a [ledger](ledger::Ledger) of who trained, and of the signed receipts for recomputed results. The
-//! ledger says which [duties] are open, and peers take them in [turns]. A machine that is proved wrong loses all its work.
+//! ledger says which [checks](open_checks) are open, and peers take them in [turns]. A machine that is proved wrong loses all its work.
 //!
 //! Members mean well. One that cheats with care is found only if every result is checked, and one that forges receipts
 //! only by a training of the whole run.
 
 pub(crate) mod checker;
 pub(crate) mod claims;
-mod duties;
 pub(crate) mod duty;
 mod judgement;
 pub(crate) mod ledger;
+mod open_checks;
 pub(crate) mod receipt;
 pub(crate) mod sync;
 pub(crate) mod tally;

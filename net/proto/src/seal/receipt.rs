@@ -1,6 +1,7 @@
 //! What a check recomputes, and the signed statement of what it found.
 
 use std::fmt::Debug;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
@@ -88,12 +89,17 @@ impl Scope {
         cells
     }
 
-    /// Thousands of multiply-accumulates.
-    pub(crate) fn work(self, plan: &RunPlan) -> u64 {
-        let steps = match self.branch {
+    /// The steps that it trains.
+    pub(crate) fn steps(self, plan: &RunPlan) -> Range<u64> {
+        match self.branch {
             Some(branch) => plan.branch_steps(self.chapter, branch),
             None => plan.chapter_start(self.since)..plan.chapter_start(self.chapter + 1),
-        };
+        }
+    }
+
+    /// Thousands of multiply-accumulates.
+    pub(crate) fn work(self, plan: &RunPlan) -> u64 {
+        let steps = self.steps(plan);
         let step: u64 = self.shards(self.since, plan).map(|shard| plan.cost(shard)).sum();
         step.saturating_mul(steps.end - steps.start)
     }
@@ -139,7 +145,7 @@ pub enum Outcome {
     /// All results have equal bytes.
     Equal,
     /// No result differs, but some are unknown to the checking machine.
-    Confirmed,
+    Incomplete,
     /// A result differs.
     Different,
     /// The checking machine got the known answer wrong.

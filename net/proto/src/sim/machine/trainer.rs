@@ -156,14 +156,11 @@ impl Trainer {
     /// Adds a check, which gives `answer`. Returns whether it is the only background job.
     pub(crate) fn check(&mut self, plan: &RunPlan, scope: Scope, answer: Event) -> bool {
         let chapters = scope.chapter + 1 - scope.since;
-        let (steps, branches) = match scope.branch {
-            Some(branch) => (plan.branch_steps(scope.chapter, branch), 1),
-            None => (
-                plan.chapter_start(scope.since)..plan.chapter_start(scope.chapter + 1),
-                chapters * u64::from(plan.branches_of(scope.chapter)),
-            ),
+        let steps = scope.steps(plan);
+        let (branches, merges) = match scope.branch {
+            Some(_) => (1, 0),
+            None => (chapters * u64::from(plan.branches_of(scope.chapter)), chapters),
         };
-        let merges = if scope.branch.is_some() { 0 } else { chapters };
 
         let costs = &self.costs;
         let mut work = 0;
