@@ -13,10 +13,11 @@ use crate::{
     numerics::{
         matrix::flat_mut,
         reductions::{self, all},
+        rows::{ByteMatrix, scale_bytes},
         simd::vectorized,
         workers::{Workers, each, share},
     },
-    shard::activations::Activations,
+    shard::activations::{Activations, EncodedActivations},
     spec::{Encoding, NetworkSpec, Shard},
 };
 
@@ -193,25 +194,38 @@ fn decode_slices(
     shard: Shard,
     old: Option<Activations>,
 ) -> Result<Activations, DecodeError> {
-    let (rows, logits) = counts(spec, shard);
+    let logits = decode_logits(shards, spec, shard)?;
+    let (rows, _) = counts(spec, shard);
     let width = spec.width(shard);
-    let expected = encoded_len(spec, shard);
-    if let Some(found) = shards.iter().map(|bytes| bytes.len()).find(|&found| found != expected) {
-        return Err(DecodeError::Length { expected, found });
-    }
-
     let all = shards.len() * width;
     let mut states = match old {
         Some(old) if old.states.dim() == (rows, all) => old.states,
         _ => Array2::zeros((rows, all)),
     };
-    let mut sums = vec![0.0; logits];
     for (index, bytes) in shards.iter().enumerate() {
-        let (states_bytes, logits_bytes) = bytes.split_at(expected - 4 * logits);
         let rows = flat_mut(&mut states).chunks_exact_mut(all);
         let part = index * width..(index + 1) * width;
-        read_states(spec, width, states_bytes, rows.map(|row| &mut row[part.clone()]))?;
-        let read: Vec<f32> = floats(logits_bytes).collect();
+        let bytes = &bytes[..bytes.len() - 4 * logits.len()];
+        read_states(spec, width, bytes, rows.map(|row| &mut row[part.clone()]))?;
+    }
+    Ok(Activations { states, logits })
+}
+
+/// Checks the shards' lengths, and averages their logits.
+fn decode_logits(
+    shards: &[&[u8]],
+    spec: &NetworkSpec,
+    shard: Shard,
+) -> Result<Array2<f32>, DecodeError> {
+    let (_, logits) = counts(spec, shard);
+    let expected = encoded_len(spec, shard);
+    if let Some(found) = shards.iter().map(|bytes| bytes.len()).find(|&found| found != expected) {
+        return Err(DecodeError::Length { expected, found });
+    }
+
+    let mut sums = vec![0.0; logits];
+    for bytes in shards {
+        let read: Vec<f32> = floats(&bytes[expected - 4 * logits..]).collect();
         if !read.iter().all(|x| x.is_finite()) {
             return Err(DecodeError::Logit);
         }
@@ -227,7 +241,32 @@ fn decode_slices(
     if shards.len() > 1 {
         logits *= 1.0 / shards.len() as f32;
     }
-    Ok(Activations { states, logits })
+    Ok(logits)
+}
+
+impl<'a> EncodedActivations<'a> {
+    /// Checks untrusted bytes as [`decode_all`] does, for a layer above that [reads them encoded](NetworkSpec::reads_encoded).
+    ///
+    /// # Errors
+    /// As [`decode`].
+    pub fn open(
+        shards: &[&'a [u8]],
+        spec: &NetworkSpec,
+        shard: Shard,
+    ) -> Result<Self, DecodeError> {
+        let logits = decode_logits(shards, spec, shard)?;
+        let (rows, _) = counts(spec, shard);
+        let width = spec.width(shard);
+        let mut blocks = Vec::new();
+        for bytes in shards {
+            let (scales, values) = bytes.split_at(4 * rows);
+            if !floats(scales).all(|scale| is_state(Quantizer::Byte.top() * scale)) {
+                return Err(DecodeError::State);
+            }
+            blocks.push((scales.as_chunks().0, values));
+        }
+        Ok(Self { states: ByteMatrix { rows, width, blocks }, logits })
+    }
 }
 
 /// 2^23. Adding it rounds to an integer, which lands in the low bits of the sum.
@@ -312,7 +351,7 @@ impl Quantizer {
     fn read(self, row: &mut [f32], bytes: &[u8], scale: f32) {
         let value = |number: u8| f32::from(number) * scale;
         match self {
-            Self::Byte => row.iter_mut().zip(bytes).for_each(|(x, q)| *x = value(*q)),
+            Self::Byte => scale_bytes(row, bytes, scale),
             Self::Nibble => {
                 let (pairs, last) = row.as_chunks_mut();
                 for (two, byte) in pairs.iter_mut().zip(bytes) {

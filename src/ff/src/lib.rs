@@ -107,6 +107,7 @@ pub use samples::{
     Batch, FeedbackTable, Label, LayerInput, augment, epoch_order, negative_labels,
     whitening_filters,
 };
+pub use shard::activations::EncodedActivations;
 pub use shard::{Activations, Fault, ShardState, StepReport, concat};
 pub use spec::{
     Architecture, ArchitectureError, Delta, Encoding, Head, LabelEmbedding, LrSchedule, Negatives,

@@ -4,13 +4,15 @@
 
 use ndarray::{Array2, ArrayView2};
 
-use super::int8::dense::{self as int8, GradientFactors, MAX_TERMS};
+use super::int8::dense::GradientFactors;
+pub(crate) use super::int8::dense::{MAX_TERMS, forward as int8_forward};
 use super::product::{Backward, ProductOp, SavedTensors};
 use crate::map::{Layout, Map};
 use crate::numerics::Buffers;
 use crate::numerics::matrix::{self, matrix_mut};
 use crate::numerics::multiply::multiply;
 use crate::numerics::product::{EDGE, product};
+use crate::numerics::rows::Rows;
 use crate::numerics::workers::{Mark, Phase, Workers, each, share};
 use crate::optimizer::{Group, Parameter, ParameterSpec, Rule};
 use crate::spec::Precision;
@@ -82,7 +84,7 @@ pub(crate) fn forward(
     workers: &dyn Workers,
 ) {
     if precision == Precision::I8 && weights.nrows() <= MAX_TERMS {
-        int8::forward(inputs, weights, outputs, buffers, workers);
+        int8_forward(Rows::Floats(inputs), weights, outputs, buffers, workers);
     } else {
         product(inputs, weights.view(), outputs.view_mut(), workers);
     }

@@ -1,6 +1,9 @@
 //! What the layers do with labelled samples: their goodness, and their dead units.
 
+use std::collections::BTreeSet;
+
 use ndarray::Array2;
+use serde::{Deserialize, Serialize};
 
 use crate::{
     numerics::{matrix::flat, reductions::add},
@@ -40,20 +43,34 @@ impl Response {
 }
 
 /// The sums of one layer's responses to labelled samples.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct LayerActivity {
     /// The samples that have a goodness.
     samples: u32,
     positive: f64,
     negative: f64,
-    fired: Vec<bool>,
+    /// The number of units; 0 before the first sample.
+    units: usize,
+    /// The units that have not fired.
+    dead: BTreeSet<usize>,
 }
 
 impl LayerActivity {
     pub(super) fn add_fired(&mut self, response: &Response) {
-        self.fired.resize(response.fired.len(), false);
-        for (before, now) in self.fired.iter_mut().zip(&response.fired) {
-            *before |= now;
+        let units = response.fired.len();
+        let dead = (0..units).filter(|unit| !response.fired[*unit]).collect();
+        self.add(Self { units, dead, ..Self::default() });
+    }
+
+    /// Adds the responses to other samples.
+    pub fn add(&mut self, other: Self) {
+        self.samples = self.samples.saturating_add(other.samples);
+        self.positive += other.positive;
+        self.negative += other.negative;
+        if self.units == 0 {
+            (self.units, self.dead) = (other.units, other.dead);
+        } else {
+            self.dead.retain(|unit| other.dead.contains(unit));
         }
     }
 
@@ -79,8 +96,7 @@ impl LayerActivity {
     /// The share of the units that never fired.
     #[must_use]
     pub fn dead_share(&self) -> f64 {
-        let dead = self.fired.iter().filter(|fired| !**fired).count();
-        dead as f64 / self.fired.len().max(1) as f64
+        self.dead.len().min(self.units) as f64 / self.units.max(1) as f64
     }
 }
 

@@ -16,14 +16,15 @@ use std::borrow::Cow;
 use ndarray::Array2;
 
 use crate::{
-    encoding::round,
+    encoding::{encode, round},
     numerics::{
         Buffers,
-        workers::{Mark, Phase, Workers},
+        workers::{Mark, Phase, Workers, map},
     },
-    samples::LayerInput,
+    samples::{Label, LayerInput},
     shard::{
         ShardState, StepReport,
+        activations::EncodedActivations,
         activations::{Activations, concat_in},
     },
     spec::{NetworkSpec, Shard},
@@ -108,6 +109,12 @@ impl Network {
     ) -> (Vec<StepReport>, Array2<f32>) {
         let (mut shards, mut reports) = self.learn_layer(0, input, workers);
         for layer in 1..self.spec.depth() {
+            if let Some((above, more)) = self.learn_encoded(layer, &shards, input.labels, workers) {
+                self.give(std::mem::replace(&mut shards, above));
+                reports.extend(more);
+                continue;
+            }
+
             let shards_below = self.rounded(shards, workers);
             let below = concat_in(shards_below, &mut self.buffers, workers);
             let read = LayerInput {
@@ -123,6 +130,33 @@ impl Network {
         let Activations { states, logits } = concat_in(shards, &mut self.buffers, workers);
         self.buffers.give(states);
         (reports, logits)
+    }
+
+    /// Several shards read a layer's outputs faster as bytes. `None` if they cannot, or the outputs have overflowed.
+    fn learn_encoded(
+        &mut self,
+        layer: usize,
+        below: &[Activations],
+        labels: &[Label],
+        workers: &dyn Workers,
+    ) -> Option<(Vec<Activations>, Vec<StepReport>)> {
+        let Self { spec, shards, buffers, .. } = self;
+        if below.len() == 1 || !spec.reads_encoded(Shard { layer, index: 0 }) {
+            return None;
+        }
+
+        workers.mark(Mark::Phase(Phase::Encoding));
+        let lower = Shard { layer: layer - 1, index: 0 };
+        let bytes = map(workers, below.iter(), |outputs| encode(outputs, spec, lower));
+        let bytes = Vec::from_iter(bytes.iter().map(Vec::as_slice));
+        let input = EncodedActivations::open(&bytes, spec, lower).ok()?;
+
+        workers.mark(Mark::Layer(layer));
+        let states = shards.iter_mut().skip(layer * below.len()).take(below.len());
+        let learnt = states.enumerate().map(|(index, state)| {
+            state.learn_encoded(spec, Shard { layer, index }, &input, labels, buffers, workers)
+        });
+        Some(learnt.unzip())
     }
 
     /// Recycles the outputs of [`Network::learn_layer`] or [`Network::layer_outputs`].

@@ -10,6 +10,7 @@ pub(crate) mod patches;
 pub(crate) mod product;
 pub(crate) mod reductions;
 pub(crate) mod ridge;
+pub(crate) mod rows;
 pub(crate) mod simd;
 pub(crate) mod workers;
 

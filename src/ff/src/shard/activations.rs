@@ -13,6 +13,7 @@ use crate::numerics::{
     Buffers,
     matrix::{self, columns_mut, flat},
     reductions,
+    rows::ByteMatrix,
     workers::{Inline, Workers, each, share},
 };
 
@@ -25,6 +26,13 @@ pub struct Activations {
     /// B x classes logits of the neutral pass, row-major, accumulated over the layers so far; B x 0
     /// with the softmax objective. Groups with adapters have their pooled outputs here instead.
     pub logits: Array2<f32>,
+}
+
+/// A layer's [`Activations`], whose states are still encoded.
+#[derive(Debug)]
+pub struct EncodedActivations<'a> {
+    pub(crate) states: ByteMatrix<'a>,
+    pub(crate) logits: Array2<f32>,
 }
 
 /// A layer's activations from its shards': states side by side in the order given, logits averaged.

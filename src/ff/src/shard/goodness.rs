@@ -12,8 +12,9 @@ use crate::{
     layer::Backward,
     numerics::{
         Buffers,
-        matrix::{flat, rows},
+        matrix::rows,
         reductions::{add, dot, inverse_rms, max, relu, sigmoid, sum},
+        rows::Rows,
         simd::vectorized,
         workers::{Workers, column_share, each, share},
     },
@@ -192,7 +193,7 @@ impl HardSamples {
     /// `weights` are those of the positive samples, then of as many negative ones. The matrices begin with their rows.
     pub(super) fn select(
         weights: &[f32],
-        inputs: &Array2<f32>,
+        inputs: Rows<'_>,
         gradients: &Array2<f32>,
         buffers: &mut Buffers,
         workers: &dyn Workers,
@@ -201,8 +202,8 @@ impl HardSamples {
         let (mut easy, hard): (Vec<usize>, Vec<usize>) =
             (0..weights.len()).partition(|sample| weights[*sample] <= limit);
         easy.retain(|sample| *sample < weights.len() / 2);
-        let mut gather = |from: &Array2<f32>, easy_scale: f32| {
-            let width = from.ncols();
+        let mut gather = |from: Rows<'_>, easy_scale: f32| {
+            let (_, width) = from.dim();
             // Always the same size, so that the memory is reused.
             let mut gathered = buffers.take((1 + weights.len(), width));
             let part = column_share(width, workers);
@@ -210,23 +211,25 @@ impl HardSamples {
                 workers,
                 gathered.axis_chunks_iter_mut(Axis(1), part).enumerate(),
                 |(at, mut columns)| {
-                    let count = columns.ncols();
-                    let row = |sample: &usize| &flat(from)[sample * width + at * part..][..count];
+                    let own = at * part..at * part + columns.ncols();
+                    let mut scratch = Vec::new();
                     let mut rest = columns.outer_iter_mut().filter_map(|row| row.into_slice());
                     let sum = rest.next().unwrap_or_default();
                     sum.fill(0.0);
                     vectorized!(for sample in &easy {
-                        add(sum, row(sample));
+                        add(sum, from.read(*sample, own.clone(), &mut scratch));
                     });
                     sum.iter_mut().for_each(|x| *x *= easy_scale);
-                    rest.zip(&hard).for_each(|(to, sample)| to.copy_from_slice(row(sample)));
+                    for (to, sample) in rest.zip(&hard) {
+                        to.copy_from_slice(from.read(*sample, own.clone(), &mut scratch));
+                    }
                 },
             );
             gathered
         };
         Self {
             inputs: gather(inputs, 1.0 / easy.len().max(1) as f32),
-            gradients: gather(gradients, 1.0),
+            gradients: gather(Rows::Floats(gradients.view()), 1.0),
             count: 1 + hard.len(),
         }
     }
@@ -286,7 +289,13 @@ mod tests {
             );
 
             let weights = sample_weights(Contrast::default(), &scores, 7);
-            let hard = HardSamples::select(&weights, &inputs, &gradients, buffers, &Inline);
+            let hard = HardSamples::select(
+                &weights,
+                Rows::Floats(inputs.view()),
+                &gradients,
+                buffers,
+                &Inline,
+            );
             let found = hard.backward().inputs.t().dot(&hard.backward().gradients);
             let exact = inputs.t().dot(&gradients);
             let error = ((found - &exact).pow2().sum() / exact.pow2().sum()).sqrt();

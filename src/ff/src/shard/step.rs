@@ -4,10 +4,10 @@
 
 use std::{borrow::Cow, mem::take};
 
-use ndarray::Array2;
+use ndarray::{Array2, aview2};
 
 use super::Context;
-use super::activations::Activations;
+use super::activations::{Activations, EncodedActivations};
 use super::dropout::Dropout;
 use super::first_layer::{Labels, Scales};
 use super::goodness::HardSamples;
@@ -19,10 +19,11 @@ use super::state::ShardState;
 use crate::layer::{Backward, dense};
 use crate::numerics::Buffers;
 use crate::numerics::matrix::{flat, flat_mut, rows};
+use crate::numerics::rows::Rows;
 use crate::numerics::workers::{Phase, Workers};
 use crate::optimizer::Rule;
-use crate::samples::{LayerInput, with_negative_images};
-use crate::spec::{NetworkSpec, Objective, Precision, Shard};
+use crate::samples::{Label, LayerInput, with_negative_images};
+use crate::spec::{Encoding, NetworkSpec, Objective, Precision, Shard};
 use crate::target::Truth;
 
 /// The rows of all passes of a step; `None` for images whose label slots are still to be filled.
@@ -35,6 +36,22 @@ fn rows_of_all_passes<'a>(
         return Some(Cow::Borrowed(input.values));
     }
     with_negative_images(spec, step, input.values).map(Cow::Owned)
+}
+
+impl NetworkSpec {
+    /// Whether a step of this shard reads its input only row by row, so that [`ShardState::learn_encoded`] can do it.
+    #[must_use]
+    pub fn reads_encoded(&self, shard: Shard) -> bool {
+        shard.layer > 0
+            && self.encoding == Encoding::U8
+            && self.norm.is_rms()
+            && self.selects_hard_samples()
+            && self.input_width(shard) <= dense::MAX_TERMS
+    }
+
+    fn selects_hard_samples(&self) -> bool {
+        self.objective == Objective::Goodness && self.layers.dense_products() == Precision::I8
+    }
 }
 
 impl ShardState {
@@ -70,6 +87,36 @@ impl ShardState {
         self.update_weights(cx, backward, flat(&slots), &rule);
         cx.buffers.shared = shared;
         cx.buffers.slots = slots;
+        self.step += 1;
+        result
+    }
+
+    /// As [`ShardState::learn`] on the decoded outputs of the layer below, and with the same bytes.
+    ///
+    /// # Panics
+    /// As [`ShardState::learn`], and unless [`NetworkSpec::reads_encoded`] holds.
+    pub fn learn_encoded(
+        &mut self,
+        spec: &NetworkSpec,
+        shard: Shard,
+        below: &EncodedActivations<'_>,
+        labels: &[Label],
+        buffers: &mut Buffers,
+        workers: &dyn Workers,
+    ) -> (Activations, StepReport) {
+        assert!(spec.reads_encoded(shard), "this shard needs its input as floats");
+        let cx = &mut Context { spec, shard, buffers, workers };
+        let inputs = Rows::Bytes(&below.states);
+        cx.mark(Phase::Forward);
+        cx.buffers.fit(below.states.rows, self.weights.value.ncols());
+        let mut outputs = take(&mut cx.buffers.h);
+        dense::int8_forward(inputs, &self.weights.value, &mut outputs, cx.buffers, workers);
+        cx.buffers.h = outputs;
+
+        let rule = spec.rule(shard.layer, self.step, labels.len());
+        let truth = Truth { labels, outputs: aview2::<f32, 0>(&[]) };
+        let result = self.objective(cx, &rule, &below.logits, truth);
+        self.update_from_hard_samples(cx, inputs, labels.len(), &rule);
         self.step += 1;
         result
     }
@@ -194,24 +241,31 @@ impl ShardState {
         batch: usize,
         rule: &Rule,
     ) {
+        if cx.spec.selects_hard_samples() {
+            return self.update_from_hard_samples(cx, Rows::Floats(inputs.view()), batch, rule);
+        }
         let count = cx.spec.objective.trained_passes() * batch;
         let gradients = take(&mut cx.buffers.h);
-        if cx.spec.objective == Objective::Goodness
-            && cx.spec.layers.dense_products() == Precision::I8
-        {
-            cx.mark(Phase::Gradient);
-            let weights = sample_weights(
-                cx.spec.layers.contrast(),
-                &cx.buffers.goodness[..count],
-                gradients.ncols(),
-            );
-            let hard = HardSamples::select(&weights, inputs, &gradients, cx.buffers, cx.workers);
-            self.update_weights(cx, hard.backward(), &[], rule);
-            hard.recycle(cx.buffers);
-        } else {
-            let backward = Backward::new(rows(inputs, 0..count), rows(&gradients, 0..count));
-            self.update_weights(cx, backward, &[], rule);
-        }
+        let backward = Backward::new(rows(inputs, 0..count), rows(&gradients, 0..count));
+        self.update_weights(cx, backward, &[], rule);
+        cx.buffers.h = gradients;
+    }
+
+    fn update_from_hard_samples(
+        &mut self,
+        cx: &mut Context<'_>,
+        inputs: Rows<'_>,
+        batch: usize,
+        rule: &Rule,
+    ) {
+        cx.mark(Phase::Gradient);
+        let count = cx.spec.objective.trained_passes() * batch;
+        let gradients = take(&mut cx.buffers.h);
+        let goodness = &cx.buffers.goodness[..count];
+        let weights = sample_weights(cx.spec.layers.contrast(), goodness, gradients.ncols());
+        let hard = HardSamples::select(&weights, inputs, &gradients, cx.buffers, cx.workers);
+        self.update_weights(cx, hard.backward(), &[], rule);
+        hard.recycle(cx.buffers);
         cx.buffers.h = gradients;
     }
 

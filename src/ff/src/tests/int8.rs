@@ -39,6 +39,15 @@ fn threads_and_machines_change_no_bit() {
 }
 
 #[test]
+fn encoded_inputs_give_the_bytes_of_decoded_ones() {
+    let spec = tiny_for(Objective::Goodness, Optimizer::Sgd, Encoding::U8, 2);
+    let spec = NetworkSpec { layers: spec.layers.clone().with_products(Precision::I8), ..spec };
+    assert!(spec.reads_encoded(crate::Shard { layer: 1, index: 0 }));
+    assert_independent_of_threads(&spec);
+    assert_shards_match_network(&spec);
+}
+
+#[test]
 fn integers_learn_as_floats_do_and_answer_with_floats() {
     let [floats, bytes] = [Precision::F32, Precision::I8].map(|products| {
         let spec = spec("3x8x8,8c3p2+8c3,12c3", Optimizer::Adam, products);

@@ -24,17 +24,14 @@ use crate::numerics::Buffers;
 use crate::numerics::kernel::ranges;
 use crate::numerics::matrix::{flat, matrix};
 use crate::numerics::reductions::{add, byte};
+use crate::numerics::rows::Rows;
 use crate::numerics::simd::vectorized;
 use crate::numerics::workers::{Workers, column_share, each, map, share};
 
 /// The longest sum that cannot overflow.
-pub(in crate::layer) const MAX_TERMS: usize = MAX_STEPS * TERMS;
+pub(crate) const MAX_TERMS: usize = MAX_STEPS * TERMS;
 
 const PANEL_COLUMNS: usize = PANEL * COLUMNS;
-
-fn row_major(matrix: ArrayView2<'_, f32>) -> &[f32] {
-    matrix.to_slice().expect("matrices here are row-major")
-}
 
 /// The rows of some columns of a matrix.
 fn rows_of(matrix: ArrayView2<'_, f32>) -> impl Iterator<Item = &[f32]> {
@@ -121,8 +118,8 @@ fn round_weights(
 }
 
 /// Overwrites `outputs` with `inputs` times `weights`, which has at most [`MAX_TERMS`] rows.
-pub(in crate::layer) fn forward(
-    inputs: ArrayView2<'_, f32>,
+pub(crate) fn forward(
+    inputs: Rows<'_>,
     weights: &Array2<f32>,
     outputs: &mut Array2<f32>,
     buffers: &mut Buffers,
@@ -136,11 +133,13 @@ pub(in crate::layer) fn forward(
     left[samples * stride..].fill(1);
     let mut sample_scales = vec![RowScale::default(); samples];
     let part = share(samples, 1, workers);
-    let parts = row_major(inputs).chunks(part * terms).zip(left.chunks_mut(part * stride));
-    each(workers, parts.zip(sample_scales.chunks_mut(part)), |((rows, bytes), found)| {
+    let parts = left.chunks_mut(part * stride).zip(sample_scales.chunks_mut(part));
+    each(workers, parts.enumerate(), |(at, (bytes, found))| {
         let mut scaled = vec![0.0; terms];
-        let rows = rows.chunks_exact(terms).zip(bytes.chunks_exact_mut(stride));
-        vectorized!(for ((row, bytes), found) in rows.zip(found) {
+        let mut scratch = Vec::new();
+        let samples = (at * part..).zip(bytes.chunks_exact_mut(stride));
+        vectorized!(for ((sample, bytes), found) in samples.zip(found) {
+            let row = inputs.read(sample, 0..terms, &mut scratch);
             let all = scaled.iter_mut().zip(row).zip(&row_scales);
             all.for_each(|((to, input), scale)| *to = input * scale);
             *found = RowScale::quantize(&scaled, bytes);
@@ -371,7 +370,13 @@ mod tests {
             let gradients = matrix((samples, units));
             let [alone, shared] = [1, 3].map(|threads| {
                 let mut outputs = Array2::from_elem((samples, units), f32::NAN);
-                forward(inputs.view(), &weights, &mut outputs, buffers, &Scoped(threads));
+                forward(
+                    Rows::Floats(inputs.view()),
+                    &weights,
+                    &mut outputs,
+                    buffers,
+                    &Scoped(threads),
+                );
                 outputs
             });
             assert_eq!(alone, shared, "seed {seed}");
@@ -396,7 +401,13 @@ mod tests {
         weights[(4, 1)] = f32::INFINITY;
         let inputs = Array2::ones((2, 5));
         let mut outputs = Array2::zeros((2, 3));
-        forward(inputs.view(), &weights, &mut outputs, &mut Buffers::default(), &Scoped(1));
+        forward(
+            Rows::Floats(inputs.view()),
+            &weights,
+            &mut outputs,
+            &mut Buffers::default(),
+            &Scoped(1),
+        );
         assert!(outputs.iter().any(|x| !x.is_finite()));
         assert!(gradient(&Array2::ones((5, 2)), &weights).iter().any(|x| !x.is_finite()));
     }
