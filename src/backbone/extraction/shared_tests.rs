@@ -170,7 +170,10 @@ fn helpers_check_one_another_and_those_that_vouch_for_forgeries_are_found() {
     let is_sound = |(key, row): &(FileHash, Vec<u8>)| Hash::of(row).0 == *key;
     let (rows, tally) = with_busy_owner(|_, _| false);
     assert!(rows.len() == 6000 && rows.iter().all(is_sound) && tally.expelled.is_empty());
-    assert!(tally.cross_checked > 1500 && tally.audited < 600, "{tally:?}");
+    assert!(
+        tally.audited < 600 && tally.audited + tally.cross_checked > 1100,
+        "a fifth: {tally:?}"
+    );
 
     for colluders in [2, 6] {
         let (rows, mut tally) = with_busy_owner(|helper, photo| helper < colluders && photo > 3000);

@@ -1,12 +1,7 @@
 //! Who computes a helper's results again, and when they count.
 //!
-//! The owner audits its percentage of them, as far as that takes at most half of its time. For the rest, helpers check one
-//! another at twice that percentage. Keys are free, so a checker must have passed the owner's own audit, and is drawn by the
-//! work that it has delivered. So a forgery is found at least as often as by the owner alone, unless the forger's accomplices
-//! do more than half of the other helpers' work.
-//!
-//! A piece of checks looks like any other piece, but no other helper takes it over. A checker is drawn in secret. After
-//! any lie the owner audits alone again, and the checks that had passed by then stand.
+//! The owner audits its percentage of them, as far as that takes at most half of its time. Helpers that have passed the
+//! owner's audit check the rest for one another.
 //!
 //! Rule: only the owner's own result convicts a helper. A check that its checker leaves undone falls to the owner.
 
@@ -20,8 +15,6 @@ const TIME_PARTS: u64 = 2;
 const GRACE_MS: u64 = 2000;
 /// However fast the helpers are, the owner keeps this many thousandths of its audits.
 const MIN_OWN_PERMILLE: u64 = 100;
-/// Helpers check this many photos for each that the owner leaves out.
-const OVERSAMPLING: u64 = 2;
 /// A check is handed out in a piece that is not full, once so many results of its maker wait for it.
 const HURRY_RESULTS: usize = 24;
 /// A check falls to the owner once so many results of its maker wait for it.
@@ -73,7 +66,6 @@ impl Stage {
 struct Helper {
     /// The results that do not count yet, the oldest first, each with the keys that are checked.
     held: VecDeque<(Rows, Vec<Hash>)>,
-    passed_photos: u64,
     /// Whether a row of it has matched the owner's.
     is_verified: bool,
     is_present: bool,
@@ -83,8 +75,6 @@ struct Helper {
 #[derive(Debug)]
 pub struct PieceChecks {
     audit_percent: u64,
-    /// Private, so that no helper can foresee a check or its checker.
-    seed: u64,
     helpers: BTreeMap<NodeId, Helper>,
     open: BTreeMap<Hash, Check>,
     /// The owner's checks that it has not begun.
@@ -92,21 +82,18 @@ pub struct PieceChecks {
     delivered_photos: u64,
     audited_photos: u64,
     audit_us: u64,
-    has_seen_lie: bool,
 }
 
 impl PieceChecks {
-    pub(super) fn new(audit_percent: u64, seed: u64, has_seen_lie: bool) -> Self {
+    pub(super) fn new(audit_percent: u64) -> Self {
         Self {
             audit_percent: audit_percent.min(100),
-            seed,
             helpers: BTreeMap::new(),
             open: BTreeMap::new(),
             own: Vec::new(),
             delivered_photos: 0,
             audited_photos: 0,
             audit_us: 0,
-            has_seen_lie,
         }
     }
 
@@ -118,17 +105,9 @@ impl PieceChecks {
         let own_permille = if helper.is_verified { self.own_permille(now) } else { 1000 };
 
         let mut checked = Vec::new();
-        for (at, &Claim { key, input, row }) in claims.iter().enumerate() {
-            let is_own = self.draw(b"own", key) % 1000 < own_permille;
-            let is_drawn = if is_own {
-                audited.contains(&at)
-            } else {
-                self.draw(b"check", key) % 100 < OVERSAMPLING * self.audit_percent
-            };
-            if !is_drawn {
-                continue;
-            }
-            let checker = if is_own { None } else { self.draw_checker(maker, key, claims.len()) };
+        for &Claim { key, input, row } in audited.iter().filter_map(|at| claims.get(*at)) {
+            let is_own = key.head() % 1000 < own_permille;
+            let checker = if is_own { None } else { self.checker(maker, claims.len()) };
             let stage = checker.map_or(Stage::Own(None), Stage::Assigned);
             self.open
                 .insert(key, Check { maker, input: input.into(), claimed: Hash::of(row), stage });
@@ -147,15 +126,10 @@ impl PieceChecks {
         self.recall(overdue);
     }
 
-    fn draw(&self, purpose: &[u8], key: Hash) -> u64 {
-        Hash::of(&[purpose, &key.0, &self.seed.to_le_bytes()].concat()).head()
-    }
-
     /// The thousandths of its audits that the owner has time for. They follow the whole round, so that a burst of
     /// deliveries cannot slip past it.
     fn own_permille(&self, now: Time) -> u64 {
-        // From this percentage on, helpers could not check enough to make up for their accomplices.
-        if self.has_seen_lie || OVERSAMPLING * self.audit_percent >= 100 {
+        if self.audit_percent == 100 {
             return 1000;
         }
         let drawn = u128::from(self.delivered_photos) * u128::from(self.audit_percent);
@@ -166,20 +140,13 @@ impl PieceChecks {
         permille.map_or(1000, |permille| permille.clamp(MIN_OWN_PERMILLE.into(), 1000) as u64)
     }
 
-    /// Draws the helper that checks a claim. `None` if there is none, or if the drawn one is behind: a second draw would
-    /// favour the helpers that answer at once.
-    fn draw_checker(&self, maker: NodeId, key: Hash, piece_len: usize) -> Option<NodeId> {
+    /// The helper that checks a claim of `maker`: the least busy one. `None` if all are behind.
+    fn checker(&self, maker: NodeId, piece_len: usize) -> Option<NodeId> {
+        let load = |node| self.open.values().filter(|it| it.stage.checker() == Some(node)).count();
         let others = self.helpers.iter().filter(|(node, _)| **node != maker);
-        let mut checkers = others.filter(|(_, helper)| helper.is_verified && helper.is_present);
-        let all: u64 = checkers.clone().map(|(_, helper)| helper.passed_photos).sum();
-        let ticket = self.draw(b"checker", key).checked_rem(all)?;
-        let mut sum = 0;
-        let (&checker, _) = checkers.find(|(_, helper)| {
-            sum += helper.passed_photos;
-            ticket < sum
-        })?;
-        let load = self.open.values().filter(|check| check.stage.checker() == Some(checker));
-        (load.count() < MAX_CHECKER_PIECES * piece_len).then_some(checker)
+        let checkers = others.filter(|(_, helper)| helper.is_verified && helper.is_present);
+        let (load, checker) = checkers.map(|(node, _)| (load(*node), *node)).min()?;
+        (load < MAX_CHECKER_PIECES * piece_len).then_some(checker)
     }
 
     /// Gives these checks to the owner, as far as helpers have them.
@@ -276,14 +243,13 @@ impl PieceChecks {
         liars
     }
 
-    /// Drops what a liar has delivered. It may have accomplices, so from now on the owner believes no checker.
+    /// Drops what a liar has delivered. Its checks fall to the owner.
     pub fn expel(&mut self, liar: NodeId) {
-        self.has_seen_lie = true;
         self.helpers.remove(&liar);
         // A dispute still has to show whether its checker has lied, too.
         self.open
             .retain(|_, check| check.maker != liar || matches!(check.stage, Stage::Own(Some(_))));
-        self.recall_from(|_| true);
+        self.recall_from(|checker| checker == liar);
     }
 
     /// The results that count from now on. A helper's do so in the order of their delivery.
@@ -294,7 +260,6 @@ impl PieceChecks {
                 && !checked.iter().any(|key| self.open.contains_key(key))
                 && let Some((rows, _)) = helper.held.pop_front()
             {
-                helper.passed_photos += rows.len() as u64;
                 passed.push((*node, rows));
             }
         }

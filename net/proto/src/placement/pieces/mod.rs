@@ -27,7 +27,7 @@ pub struct PieceLeases {
 struct Helper {
     /// The leased pieces, the oldest first.
     pieces: Vec<Hash>,
-    /// The pieces that check other helpers. No helper takes them over, or it could choose what it checks.
+    /// The pieces that check other helpers. No helper takes them over, or it might check itself.
     checks: Vec<Hash>,
     delivered: usize,
 }
@@ -118,7 +118,7 @@ impl PieceLeases {
 
     /// Begins the checks for the results of a new round.
     pub fn checks(&self) -> PieceChecks {
-        PieceChecks::new(self.audit_percent, self.seed, !self.expelled.is_empty())
+        PieceChecks::new(self.audit_percent)
     }
 
     /// Each leased piece with its helper, in the order in which the helper is to compute them.
