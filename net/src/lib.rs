@@ -74,6 +74,7 @@ pub use wire::greeting::{MAX_NODE_NAME, is_node_name, to_node_name};
 #[doc(hidden)]
 pub use wire::heartbeats::MAX_BUNDLE;
 pub use wire::limits::{MAX_BULLETIN, MAX_CHUNK, MAX_SPEC};
+pub use wire::messages::{decode_details, encode_details};
 #[doc(hidden)]
 pub use {
     connection::peers::PeerInfo,

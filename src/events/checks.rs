@@ -11,7 +11,13 @@ use crate::{
     text::thousands,
 };
 
-const ABSENT: &str = "the model has no seal, because `train`, a sweep or an earlier version stored it; `ffp2p verify` checks it";
+const ABSENT: &str = "the model has no seal, because `train` or an earlier version stored it; `ffp2p verify` checks it";
+
+pub(crate) const FAULTY_HERE: &str = "this machine computes wrongly, so its work is done again and it gets no more. Test its memory (memtest86+), \
+    undo any overclocking and check its cooling; then start ffp2p again";
+
+pub(crate) const FAULTY_PEER: &str =
+    "computes wrongly, and gets no more work; its owner should test its memory and its processor";
 
 /// The contents of a seal, for its user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -111,6 +117,12 @@ pub(crate) enum Sealing {
 }
 
 impl Sealing {
+    pub(crate) fn tell_if_absent(&self, sink: &mut dyn EventSink) {
+        if *self == Self::Absent {
+            self.tell(sink);
+        }
+    }
+
     pub(crate) fn tell(&self, sink: &mut dyn EventSink) {
         match self {
             Self::Sealed(checks) => note(sink, format!("sealed: {checks}")),

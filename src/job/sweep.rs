@@ -234,8 +234,10 @@ impl Sweep {
         let best = loop {
             await_completion(&member, &mut reporter, waits.as_mut(), &stop, sink, show)?;
             let Some(run) = member.best() else { break None };
-            if let Some(model) = member.local_model(run, Which::Best) {
-                break Some((run, model?));
+            if let Some(found) = member.local_model(run, Which::Best) {
+                let (model, sealing) = found?;
+                sealing.tell_if_absent(sink);
+                break Some((run, model));
             }
             losses += 1;
             if losses > MAX_LOSSES {

@@ -14,6 +14,8 @@ mod prediction;
 mod provenance;
 pub(crate) mod report;
 mod results;
+#[cfg(feature = "net")]
+pub(crate) mod score_parts;
 mod scoring;
 #[cfg(feature = "net")]
 mod split_score;

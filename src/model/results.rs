@@ -87,6 +87,20 @@ impl Results {
         self.answered[usize::from(taken_for)] += 1;
     }
 
+    /// Adds samples of which only these counts are known. The classes must exist, and the sums fit.
+    pub(super) fn add_counts(&mut self, pairs: &[ConfusedPair], top5_correct: u32) {
+        for &ConfusedPair { label, taken_for, count } in pairs {
+            *self.rows[usize::from(label)].entry(taken_for).or_default() += count;
+            self.answered[usize::from(taken_for)] += count;
+            self.evaluation.samples += count;
+        }
+        self.top5_correct += top5_correct;
+    }
+
+    pub(super) fn top5_correct(&self) -> u32 {
+        self.top5_correct
+    }
+
     pub(crate) fn evaluation(&self) -> &Evaluation {
         &self.evaluation
     }

@@ -44,7 +44,7 @@ const BLOCK_VALUES: usize = 1 << 21;
 /// Networks up to this size stay decoded while they are scored: a tuned one does.
 const KEPT_WEIGHTS: usize = 12 << 20;
 
-/// Returns the score and the events by layer and by class after `epoch`, which may stand for a part of the last score.
+/// Returns the score and the events by layer and by class after `epoch`.
 ///
 /// # Errors
 /// If a layer cannot be loaded.
@@ -56,22 +56,54 @@ pub(crate) fn score<L: Layers>(
     epoch: u64,
     workers: &dyn Workers,
 ) -> Result<(Score, Vec<Event>), L::Error> {
-    let labels = data.test_split().labels();
-    let mut judged = Results::new(spec.network.classes);
-    let part = spec.run_plan().score_part(epoch);
-    let edge = |part: u64| (part * labels.len() as u64 / SCORE_PARTS) as usize;
-    let samples = match part {
-        Some(part) => (edge(part) as u32..edge(part + 1) as u32).collect(),
-        None => in_proportion(labels, scored_samples(spec, epoch)),
-    };
-    let is_last = epoch >= spec.epochs;
-    let views = if is_last { spec.network.views } else { 1 };
-    let kept = (weights(&spec.network) <= KEPT_WEIGHTS).then(BTreeMap::new);
-    let mut layers =
-        Scored { layers, spec: NetworkSpec { views, ..spec.network.clone() }, is_last, kept };
+    let samples = in_proportion(data.test_split().labels(), scored_samples(spec, epoch));
     if !spec.target().is_class() {
+        let mut layers = Scored::new(layers, spec, epoch);
         return measure(env, &mut layers, spec, data, epoch, samples, workers);
     }
+    let found = classify(env, layers, spec, data, epoch, &samples, workers)?;
+    Ok((found.score(spec, epoch), found.events(spec, epoch)))
+}
+
+/// What a classifier does with some test samples.
+pub(super) struct Classified {
+    pub(super) results: Results,
+    pub(super) activity: Vec<LayerActivity>,
+    /// Whether the answers had scores for more than their first class.
+    pub(super) are_ranked: bool,
+}
+
+impl Classified {
+    pub(super) fn score(&self, spec: &Spec, epoch: u64) -> Score {
+        let found = self.results.evaluation();
+        Score {
+            epoch,
+            samples: found.samples,
+            softmax_correct: found.softmax_correct,
+            other_correct: other_correct(spec, found),
+        }
+    }
+
+    pub(super) fn events(&self, spec: &Spec, epoch: u64) -> Vec<Event> {
+        let mut events = Vec::from_iter(goodness_event(spec, epoch, &self.activity));
+        events.extend(self.results.events(epoch, epoch >= spec.epochs, self.are_ranked));
+        events
+    }
+}
+
+pub(super) fn classify<L: Layers>(
+    env: &Env,
+    layers: &mut L,
+    spec: &Spec,
+    data: &Data,
+    epoch: u64,
+    samples: &[u32],
+    workers: &dyn Workers,
+) -> Result<Classified, L::Error> {
+    let labels = data.test_split().labels();
+    let mut judged = Results::new(spec.network.classes);
+    let mut layers = Scored::new(layers, spec, epoch);
+    let is_last = layers.is_last;
 
     // The last score is that of the run's result, which may include its quick model.
     let mut quick = if is_last { baseline_answers(env, spec) } else { None };
@@ -117,16 +149,7 @@ pub(crate) fn score<L: Layers>(
         }
     }
 
-    let found = judged.evaluation();
-    let score = Score {
-        epoch,
-        samples: found.samples,
-        softmax_correct: found.softmax_correct,
-        other_correct: other_correct(spec, found),
-    };
-    let mut events = Vec::from_iter(goodness_event(spec, epoch, &activity));
-    events.extend(judged.events(epoch, is_last, are_ranked));
-    Ok((score, events))
+    Ok(Classified { results: judged, activity, are_ranked })
 }
 
 fn learns_goodness(spec: &NetworkSpec) -> bool {
@@ -227,7 +250,7 @@ pub(crate) fn shares_last_score(spec: &Spec, test_samples: u32) -> bool {
         macs.fold(0, u64::saturating_add).saturating_mul(passes as u64 * u64::from(test_samples));
     // Only counts can be added up.
     let has_counts = spec.target().is_class() && !spec.run_plan().is_private();
-    has_counts && u64::from(test_samples) >= SCORE_PARTS && work >= LONG_SCORE
+    has_counts && test_samples >= SCORE_PARTS.into() && work >= LONG_SCORE
 }
 
 /// Number of test samples that are scored after an epoch, if there are that many.
@@ -254,6 +277,15 @@ struct Scored<'a, L> {
     is_last: bool,
     /// The layers that were loaded, if they are few enough to keep: each block of samples needs them all.
     kept: Option<BTreeMap<usize, Vec<ShardState>>>,
+}
+
+impl<'a, L> Scored<'a, L> {
+    fn new(layers: &'a mut L, spec: &Spec, epoch: u64) -> Self {
+        let is_last = epoch >= spec.epochs;
+        let views = if is_last { spec.network.views } else { 1 };
+        let kept = (weights(&spec.network) <= KEPT_WEIGHTS).then(BTreeMap::new);
+        Self { layers, spec: NetworkSpec { views, ..spec.network.clone() }, is_last, kept }
+    }
 }
 
 impl<L: Layers> Layers for Scored<'_, L> {

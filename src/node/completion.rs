@@ -3,7 +3,7 @@
 //! Results and panics return to the node's loop. Only one assembly runs at a time.
 
 use std::{
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -13,7 +13,7 @@ use std::{
 
 use bytes::Bytes;
 use ffp2p_net::{Activity, BlobSource};
-use ffp2p_proto::{Checkpoint, Hash, Recomputed, Scope, Score, Seal, ShardId, Span};
+use ffp2p_proto::{Checkpoint, Hash, Recomputed, Scope, Score, ScorePart, Seal, ShardId, Span};
 use tokio::task::{JoinError, JoinSet};
 
 use super::{
@@ -26,8 +26,11 @@ use crate::{
     env::Env,
     events::Event,
     ff::Workers as _,
-    model::{Comparison, Model, ModelError, Stored, Which, score},
-    store::{Durability, ledger::SealedModel, outputs::write_model, run_folder},
+    model::{
+        Comparison, Model, ModelError, Stored, Which, score,
+        score_parts::{last_events, score_part},
+    },
+    store::{Durability, outputs::write_model, seal::SealedModel},
     train::{
         random_starts::RandomStarts,
         recompute::{Bench, recompute},
@@ -37,9 +40,9 @@ use crate::{
 
 #[derive(Debug)]
 pub(super) enum TaskResult {
-    /// An epoch's score, and the events that show it by class.
-    Score(Score, Vec<Event>),
-    /// The events that show the last epoch by class, for display only.
+    /// An epoch's score, or a part of the last one with its details.
+    Score(Score, Vec<u8>),
+    /// The events that show an epoch by class, for display only.
     Confusion(Vec<Event>),
     /// A stored blob has become unreadable.
     Lost(Hash),
@@ -67,6 +70,46 @@ pub(super) struct Final {
     pub(super) checkpoints: Vec<Checkpoint>,
     pub(super) provenance: Vec<Span>,
     pub(super) seal: Seal,
+    pub(super) score_parts: Vec<ScorePart>,
+}
+
+impl Final {
+    /// Writes the output file and the seal. A model that `must_persist`, and is kept in neither way, is rescued.
+    fn deliver(
+        self,
+        TaskContext { env, inputs, store, folder, .. }: &TaskContext,
+        out: Option<&Path>,
+        must_persist: bool,
+        get: &mut impl FnMut(ShardId) -> Option<Bytes>,
+    ) -> Result<Assembled, ModelError> {
+        let Self { provenance, seal, .. } = self;
+        let spec = inputs.spec();
+        let assemble = |get: &mut _| {
+            Model::assemble(env, spec, spec.network.steps, provenance.clone(), Which::Best, get)
+        };
+        // Only a file, or the choice of a result, needs the whole model in memory.
+        let needs_whole = out.is_some() || spec.baseline().is_some();
+        let whole = needs_whole.then(|| assemble(&mut *get)).transpose()?;
+        let model = match &whole {
+            Some(whole) => whole.hash(),
+            None => Stored::new(spec, &mut *get).hash()?,
+        };
+        let saved = out.zip(whole.as_ref()).map(|(path, whole)| write_model(env, whole, path));
+
+        let mut is_stored = store.is_durable();
+        if let Some(folder) = folder.as_ref().filter(|_| is_stored)
+            && let Err(error) = (SealedModel { model, seal }).write(folder, spec)
+        {
+            tracing::warn!(%error, "the seal is not stored, so `export` needs a running node");
+            is_stored = false;
+        }
+
+        let mut rescued = None;
+        if must_persist && !is_stored && !matches!(saved, Some(Ok(()))) {
+            rescued = whole.map_or_else(|| assemble(get), Ok)?.rescue(env);
+        }
+        Ok(Assembled { model, saved: saved.unwrap_or(Ok(())), rescued })
+    }
 }
 
 /// What the node's background tasks need.
@@ -97,11 +140,9 @@ pub(super) struct Completion {
     ends_by_itself: bool,
     /// Whether the running assembly uses retracted checkpoints.
     outdated: bool,
-    /// The run's final checkpoints.
-    ends: Vec<Checkpoint>,
-    seal: Option<Seal>,
-    /// What to assemble next, if the running assembly fails or is outdated.
-    pending: Option<Final>,
+    ends: Option<Final>,
+    /// Whether `ends` is to be assembled next, if the running assembly fails or is outdated.
+    is_pending: bool,
     model: Option<Hash>,
     /// The error from writing the output file.
     unsaved: Option<ModelError>,
@@ -127,9 +168,8 @@ impl Completion {
             lacks_confusion: false,
             ends_by_itself,
             outdated: false,
-            ends: Vec::new(),
-            seal: None,
-            pending: None,
+            ends: None,
+            is_pending: false,
             model: None,
             unsaved: None,
         }
@@ -141,15 +181,15 @@ impl Completion {
     }
 
     /// Scores the network made of these checkpoints.
-    pub(super) fn score(&mut self, epoch: u64, checkpoints: Vec<Hash>) {
+    pub(super) fn score(&mut self, epoch: u64, part: Option<u8>, checkpoints: Vec<Hash>) {
         let Some(data) = self.data().cloned() else { return };
         // Set now: by the time the task starts, the state machine may have raised the priority.
         self.context.gate.set_urgent(Activity::Scoring, false);
 
         let spec = self.context.inputs.spec();
-        let part = spec.run_plan().score_part(epoch);
-        // Peers share only counts, so whoever scores the first part reports the matrix.
-        self.lacks_confusion = part == Some(0) || (self.lacks_confusion && epoch != spec.epochs);
+        // Whoever scores the first part reports the matrix.
+        self.lacks_confusion =
+            part == Some(0) || (self.lacks_confusion && (part.is_some() || epoch != spec.epochs));
 
         let context = Arc::clone(&self.context);
         let get = self.reader(checkpoints.clone());
@@ -159,15 +199,19 @@ impl Completion {
             let spec = inputs.spec();
             let scorer = gate.scorer(Activity::Scoring);
             let step = spec.run_plan().epoch_end(epoch);
-            let scored = gate.pool().aside(|| {
-                score(env, &mut Stored::at(spec, step, get), spec, &data, epoch, &scorer)
+            let layers = &mut Stored::at(spec, step, get);
+            let scored = gate.pool().aside(|| match part {
+                Some(part) => score_part(env, layers, spec, &data, part, &scorer)
+                    .map(|(score, details)| vec![TaskResult::Score(score, details)]),
+                None => score(env, layers, spec, &data, epoch, &scorer).map(|(score, events)| {
+                    vec![TaskResult::Confusion(events), TaskResult::Score(score, Vec::new())]
+                }),
             });
 
             let empty = Score { epoch, samples: 0, softmax_correct: 0, other_correct: 0 };
             match scored {
                 Ok(_) if data.check().is_err() => vec![TaskResult::Score(empty, Vec::new())],
-                Ok((score, _)) if part.is_some() => vec![TaskResult::Score(score, Vec::new())],
-                Ok((score, confusion)) => vec![TaskResult::Score(score, confusion)],
+                Ok(results) => results,
                 // The node is shutting down; no checkpoint was lost.
                 Err(_) if cancelled.load(Ordering::Relaxed) => Vec::new(),
                 Err(error) => {
@@ -185,7 +229,7 @@ impl Completion {
             && self.data().is_some_and(|data| data.shape().test > 0);
     }
 
-    /// A task that computes the final confusion matrix, if it is wanted: peers share only the accuracy.
+    /// A task that makes the final confusion matrix, if it is wanted.
     fn confusion(&self) -> Option<impl FnOnce() -> Vec<TaskResult> + use<>> {
         if !self.lacks_confusion {
             return None;
@@ -193,16 +237,20 @@ impl Completion {
 
         let data = self.data()?.clone();
         let context = Arc::clone(&self.context);
-        let get = self.reader(hashes(&self.ends));
+        let Final { checkpoints, score_parts, .. } = self.ends.clone()?;
+        let get = self.reader(hashes(&checkpoints));
         Some(move || {
             let TaskContext { env, inputs, gate, .. } = &*context;
             let spec = inputs.spec();
             let scorer = gate.scorer(Activity::Scoring);
-            let epoch = spec.run_plan().epochs();
-            let scored = gate
-                .pool()
-                .aside(|| score(env, &mut Stored::new(spec, get), spec, &data, epoch, &scorer));
-            scored.into_iter().map(|(_, events)| TaskResult::Confusion(events)).collect()
+            let layers = &mut Stored::new(spec, get);
+            let events = gate.pool().aside(|| {
+                if spec.target().is_class() {
+                    return last_events(env, layers, spec, &data, &score_parts, &scorer);
+                }
+                score(env, layers, spec, &data, spec.epochs, &scorer).map(|(_, events)| events)
+            });
+            events.into_iter().map(TaskResult::Confusion).collect()
         })
     }
 
@@ -243,7 +291,7 @@ impl Completion {
     /// Invalidates the model, including any that is being assembled.
     pub(super) fn retract(&mut self) {
         self.model = None;
-        self.pending = None;
+        self.is_pending = false;
         self.outdated = self.assembling;
     }
 
@@ -254,66 +302,44 @@ impl Completion {
 
     /// Called whenever all final checkpoints are here and sealed. Returns whether the model is already assembled.
     pub(super) fn complete(&mut self, ends: Final) -> bool {
-        self.seal = Some(ends.seal.clone());
-        if hashes(&ends.checkpoints) != hashes(&self.ends) {
-            self.ends.clone_from(&ends.checkpoints);
+        if self
+            .ends
+            .as_ref()
+            .is_some_and(|old| hashes(&old.checkpoints) != hashes(&ends.checkpoints))
+        {
             // The two sides of a partition finished differently, and this result has won.
             self.retract();
         }
+        self.ends = Some(ends);
         if self.assembling {
-            self.pending = Some(ends);
+            self.is_pending = true;
         } else if self.model.is_none() {
-            self.assemble(ends);
+            self.assemble();
         }
         self.model.is_some()
     }
 
     /// Assembles the model, and writes the output file if one was requested.
-    fn assemble(&mut self, Final { checkpoints, provenance, seal }: Final) {
+    fn assemble(&mut self) {
+        let Some(ends) = self.ends.clone() else { return };
         self.assembling = true;
         // Training is over, and whatever follows it needs the room.
         self.context.gate.free_buffers();
 
         let context = Arc::clone(&self.context);
         let out = self.out.clone();
-        let checkpoints = hashes(&checkpoints);
+        let checkpoints = hashes(&ends.checkpoints);
         let mut get = self.reader(checkpoints.clone());
         let confusion = if self.ends_by_itself { self.confusion() } else { None };
         let must_persist = out.is_some() || self.durability != Durability::None;
         self.tasks.spawn_blocking(move || {
-            let TaskContext { env, inputs, store, folder, .. } = &*context;
-            let spec = inputs.spec();
+            let spec = context.inputs.spec();
             let steps = spec.network.steps;
             // A user who reads that the run is done may kill the node and export from its store.
-            store.flush();
-            let needs_file = must_persist && !store.is_durable();
-            let compared =
-                Stored::new(spec, &mut get).comparison(env, spec).map(TaskResult::Compared);
-
-            let mut assemble = |needs_file: bool| {
-                // Only a file, or the choice of a result, needs the whole model in memory.
-                if out.is_none() && !needs_file && spec.baseline().is_none() {
-                    let model = Stored::new(spec, &mut get).hash()?;
-                    return Ok(Assembled { model, saved: Ok(()), rescued: None });
-                }
-                let model =
-                    Model::assemble(env, spec, steps, provenance.clone(), Which::Best, &mut get)?;
-                let saved = out.as_ref().map(|path| write_model(env, &model, path));
-                let is_lost = needs_file && !matches!(saved, Some(Ok(())));
-                let rescued = if is_lost { model.rescue(env) } else { None };
-                Ok(Assembled { model: model.hash(), saved: saved.unwrap_or(Ok(())), rescued })
-            };
-            let mut assembled = assemble(needs_file);
-
-            if let (Ok(Assembled { model, .. }), Some(folder)) = (&assembled, folder)
-                && store.is_durable()
-                && let Err(error) = (SealedModel { model: *model, seal })
-                    .write(&run_folder(folder, &spec.run_id().to_string()))
-            {
-                tracing::warn!(%error, "the seal is not stored, so `export` needs a running node");
-                assembled = assemble(must_persist);
-            }
-
+            context.store.flush();
+            let comparison = Stored::new(spec, &mut get).comparison(&context.env, spec);
+            let compared = comparison.map(TaskResult::Compared);
+            let assembled = ends.deliver(&context, out.as_deref(), must_persist, &mut get);
             let culprit =
                 assembled.as_ref().err().and_then(|error| culprit(error, &checkpoints, steps));
             let confusion = confusion.into_iter().flat_map(|task| task());
@@ -369,8 +395,8 @@ impl Completion {
     fn assemble_pending(&mut self) {
         self.assembling = false;
         self.outdated = false;
-        if let Some(ends) = self.pending.take() {
-            self.assemble(ends);
+        if std::mem::take(&mut self.is_pending) {
+            self.assemble();
         }
     }
 
@@ -396,18 +422,19 @@ impl Completion {
         let TaskContext { env, inputs, store, .. } = &*self.context;
         let spec = inputs.spec();
         Some(Model::assemble(env, spec, spec.network.steps, provenance, Which::Best, |shard| {
-            store.get(&self.ends.get(usize::from(shard.0))?.blob.hash)
+            store.get(&self.ends.as_ref()?.checkpoints.get(usize::from(shard.0))?.blob.hash)
         }))
     }
 
     /// The final checkpoints, once the run is complete.
     pub(super) fn read_checkpoints(&self) -> Option<Vec<(Checkpoint, Bytes)>> {
         self.model?;
-        self.ends.iter().map(|end| Some((*end, self.context.store.get(&end.blob.hash)?))).collect()
+        let ends = self.ends.as_ref()?.checkpoints.iter();
+        ends.map(|end| Some((*end, self.context.store.get(&end.blob.hash)?))).collect()
     }
 
     pub(super) fn sealed_model(&self) -> Option<SealedModel> {
-        Some(SealedModel { model: self.model?, seal: self.seal.clone()? })
+        Some(SealedModel { model: self.model?, seal: self.ends.as_ref()?.seal.clone() })
     }
 
     pub(super) fn unsaved(&self) -> Option<&ModelError> {

@@ -110,7 +110,9 @@ impl Shell {
                 self.store.keep(checkpoint);
             }
             Output::KeepLedger(page) => self.store.keep_ledger(*page),
-            Output::Evaluate { epoch, checkpoints } => self.completion.score(epoch, checkpoints),
+            Output::Evaluate { epoch, part, checkpoints } => {
+                self.completion.score(epoch, part, checkpoints)
+            }
             Output::Check { number, scope, starts } => self.completion.check(number, scope, starts),
             Output::StopCheck => self.completion.stop_check(),
             Output::HurryScore => self.completion.hurry(),
@@ -127,6 +129,7 @@ impl Shell {
                     checkpoints,
                     provenance: snapshot.provenance,
                     seal,
+                    score_parts: state.score_parts().cloned().collect(),
                 }) {
                     return Ok(vec![Input::Assembled]);
                 }
@@ -329,10 +332,7 @@ impl Shell {
 
     fn on_task_result(&mut self, result: TaskResult) -> Result<Option<Input>, NodeError> {
         Ok(match result {
-            TaskResult::Score(score, confusion) => {
-                self.reporter.scores(&confusion);
-                Some(Input::Evaluated(score))
-            }
+            TaskResult::Score(score, details) => Some(Input::Evaluated(score, details)),
             TaskResult::Confusion(events) => {
                 self.reporter.scores(&events);
                 None

@@ -17,16 +17,19 @@ pub(crate) mod ledger;
 mod origin;
 pub(crate) mod outputs;
 pub(crate) mod quick_model;
+pub(crate) mod seal;
 mod state_dir;
 mod writer;
 
+#[cfg(feature = "net")]
+pub(crate) use audience::Audience;
 pub use disk::Disk;
 pub use error::{Durability, StoreError};
 #[cfg(feature = "cli")]
 pub(crate) use files::check_store;
 pub(crate) use files::read_blob;
+#[cfg(feature = "net")]
+pub(crate) use files::run_folder;
 pub(crate) use origin::{Origin, Untrained, other_version};
 pub use state_dir::{KeptRun, StateDir, StoreUser};
 pub(crate) use writer::Writer;
-#[cfg(feature = "net")]
-pub(crate) use {audience::Audience, state_dir::run_folder};

@@ -17,7 +17,7 @@ use ffp2p_proto::{Checkpoint, Hash};
 use super::{
     disk::Disk,
     error::StoreError,
-    files::{BLOBS, RUNS, io, lock_run, read_small, write_atomic},
+    files::{BLOBS, io, lock_run, read_small, run_folder, write_atomic},
     origin::Origin,
 };
 use crate::{
@@ -384,11 +384,6 @@ pub(super) fn run_folders(disk: &Disk, siblings: bool) -> Vec<PathBuf> {
         folders.extend(Disk::stores(folder).iter().map(|store| run_folder(store, &id)));
     }
     folders
-}
-
-/// The folder of the run with this id in a store.
-pub(crate) fn run_folder(store: &Path, id: &str) -> PathBuf {
-    store.join(RUNS).join(id)
 }
 
 impl KeptRun {

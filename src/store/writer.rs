@@ -15,7 +15,7 @@ use bytes::Bytes;
 use ffp2p_proto::{Checkpoint, Hash, Page, ShardId};
 use parking_lot::{Condvar, Mutex};
 
-use super::{disk::Disk, error::StoreError};
+use super::{disk::Disk, error::StoreError, ledger::LedgerFile};
 
 /// A node rests this many times as long as it has written. With very short chapters, most checkpoints are obsolete by then.
 const REST_FACTOR: u32 = 30;
@@ -247,12 +247,11 @@ impl Drop for Writer {
 fn write(disk: &Disk, queue: &Queue) -> Result<(), StoreError> {
     let mut burst = 0_usize;
     let mut worked = Duration::ZERO;
-    let mut ledger = Page::default();
+    let mut ledger = LedgerFile::new(disk.run());
     while let Some((task, page)) = queue.next() {
         let began = Instant::now();
         if let Some(page) = page {
-            ledger.append(page);
-            disk.keep_ledger(&ledger)?;
+            ledger.add(page)?;
         }
         match task {
             Task::Keep(checkpoint, bytes) => disk.keep(&checkpoint, &bytes)?,

@@ -135,7 +135,8 @@ pub(crate) fn train_and_store(
         sink.on_event(&event);
     }
 
-    let (writer, stored) = disk.map(Checkpointer::open).transpose()?.unzip();
+    let (writer, stored) =
+        disk.map(|disk| Checkpointer::open(disk, &run.spec)).transpose()?.unzip();
     let schedule = Schedule::new_in(env, run, threads)?;
     let mut sequential = Sequential::new(run.spec.clone(), schedule);
     let kept_step = sequential.resume(&stored.unwrap_or_default());

@@ -11,8 +11,10 @@ use std::{
 use bytes::Bytes;
 use ffp2p_proto::{Checkpoint, Hash};
 
-use crate::store::ledger::lacks_seal;
-use crate::store::{Disk, StoreError, Writer};
+use crate::{
+    spec::Spec,
+    store::{Disk, StoreError, Writer, seal::StoredSeal},
+};
 
 #[derive(Debug)]
 pub(crate) struct Checkpointer {
@@ -27,9 +29,14 @@ pub(crate) struct Checkpointer {
 
 impl Checkpointer {
     /// Starts the writer, and also returns the stored checkpoints.
-    pub(crate) fn open(disk: Disk) -> Result<(Self, Vec<(Checkpoint, Bytes)>), StoreError> {
+    pub(crate) fn open(
+        disk: Disk,
+        spec: &Spec,
+    ) -> Result<(Self, Vec<(Checkpoint, Bytes)>), StoreError> {
         let stored = disk.checkpoints()?;
-        if lacks_seal(disk.run(), stored.iter().map(|(checkpoint, _)| checkpoint)) {
+        if !StoredSeal::of(spec, &[disk.store()])
+            .lets_resume(stored.iter().map(|(checkpoint, _)| checkpoint))
+        {
             return Err(StoreError::Unsealed(disk.store().to_owned()));
         }
         let kept: BTreeSet<Hash> =
@@ -98,7 +105,8 @@ mod tests {
     #[test]
     fn the_last_set_is_kept_and_no_other() {
         let folder = tempfile::tempdir().unwrap();
-        let open = || Checkpointer::open(Disk::open(folder.path(), &spec()).unwrap()).unwrap();
+        let open =
+            || Checkpointer::open(Disk::open(folder.path(), &spec()).unwrap(), &spec()).unwrap();
         let (mut checkpointer, stored) = open();
         assert!(stored.is_empty());
         for step in [4, 8, 12] {
@@ -119,7 +127,7 @@ mod tests {
     fn a_failure_is_reported() {
         let folder = tempfile::tempdir().unwrap();
         let (mut checkpointer, _) =
-            Checkpointer::open(Disk::open(folder.path(), &spec()).unwrap()).unwrap();
+            Checkpointer::open(Disk::open(folder.path(), &spec()).unwrap(), &spec()).unwrap();
         std::fs::remove_dir_all(folder.path()).unwrap();
         checkpointer.keep(set(4)).unwrap();
         checkpointer.close().unwrap_err();

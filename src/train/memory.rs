@@ -62,6 +62,19 @@ fn step_bytes(network: &NetworkSpec) -> u64 {
     sum(&[(activation_bytes(network), activation_copies), (batch, BATCH_COPIES)])
 }
 
+/// The bytes of batches that a branch should keep in memory. Convolutions do so much work for each byte that theirs may spill.
+pub(crate) fn branch_batches_len(spec: &Spec) -> u64 {
+    let network = &spec.network;
+    if !spec.placement.is_by_chapter() || network.layers.is_convolutional() {
+        return 0;
+    }
+    let largest = network.shards().into_iter().map(|shard| encoded_len(network, shard)).max();
+    // A layer's batches are freed only as the last shard above reads them.
+    let shards = 2 * network.shards_per_layer as u64 - 1;
+    let steps = spec.chapter_steps.div_ceil(network.branches.into());
+    (largest.unwrap_or(0) as u64).saturating_mul(shards).saturating_mul(steps)
+}
+
 /// A node's peak, without its data set.
 pub(crate) fn needed_by_node(spec: &Spec) -> u64 {
     let frozen = spec.frozen_weights().map_or(0, |weights| weights.size());

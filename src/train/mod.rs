@@ -9,6 +9,8 @@ mod checkpointer;
 pub mod config;
 pub mod diverged;
 #[cfg(feature = "net")]
+pub(crate) mod fault;
+#[cfg(feature = "net")]
 pub(crate) mod memory;
 #[cfg(feature = "net")]
 pub(crate) mod prepare;

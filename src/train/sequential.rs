@@ -47,6 +47,17 @@ pub struct Sequential {
     pixels: Array2<f32>,
 }
 
+/// Sees the results of a chapter as they are made.
+pub(crate) trait Watcher {
+    /// A shard at the end of a branch, or of a chapter without a merge.
+    fn trained(&mut self, _state: &mut ShardState) {}
+
+    /// The change that a branch has made to a shard.
+    fn changed(&mut self, _shard: ShardId, _branch: u16, _change: &Change) {}
+}
+
+impl Watcher for () {}
+
 /// The progress of a chapter, by shard.
 struct Progress<'a> {
     /// Summed losses.
@@ -138,6 +149,16 @@ impl Sequential {
         workers: &dyn Workers,
         proceed: &mut dyn FnMut(&[u64]) -> bool,
     ) -> Result<Option<Vec<f64>>, Diverged> {
+        self.watched_chapter(chapter, workers, proceed, &mut ())
+    }
+
+    pub(crate) fn watched_chapter(
+        &mut self,
+        chapter: u64,
+        workers: &dyn Workers,
+        proceed: &mut dyn FnMut(&[u64]) -> bool,
+        watcher: &mut dyn Watcher,
+    ) -> Result<Option<Vec<f64>>, Diverged> {
         let steps = self.chapter_steps(chapter);
         let begun = self.step().filter(|step| steps.contains(step)).unwrap_or(steps.start);
         let end = steps.end;
@@ -146,7 +167,7 @@ impl Sequential {
         let mut progress =
             Progress { losses: vec![0.0; shards], done: vec![begun; shards], proceed };
         let is_complete = if self.spec.network.is_merged() {
-            self.branches(chapter, |run, steps| run.steps(steps, &mut progress, workers))?
+            self.branches(chapter, watcher, |run, steps| run.steps(steps, &mut progress, workers))?
         } else {
             self.steps(begun..end, &mut progress, workers)?
         };
@@ -156,6 +177,9 @@ impl Sequential {
         }
         if !self.spec.network.is_merged() {
             self.next_turn();
+            let mut states = self.network.replace_shards(Vec::new());
+            states.iter_mut().for_each(|state| watcher.trained(state));
+            drop(self.network.replace_shards(states));
         }
         if let Some(table) = &self.table {
             self.tables.push_back(table.clone());
@@ -184,6 +208,7 @@ impl Sequential {
     fn branches(
         &mut self,
         chapter: u64,
+        watcher: &mut dyn Watcher,
         mut train: impl FnMut(&mut Self, Range<u64>) -> Result<bool, Diverged>,
     ) -> Result<bool, Diverged> {
         let spec = &self.spec.network.clone();
@@ -204,8 +229,10 @@ impl Sequential {
             self.next_turn();
             self.check_states(part.end)?;
             let ends = self.network.replace_shards(Vec::new());
-            for (at, (shard, end)) in spec.shards().into_iter().zip(ends).enumerate() {
+            for (at, (shard, mut end)) in spec.shards().into_iter().zip(ends).enumerate() {
+                watcher.trained(&mut end);
                 let change = Change::between(spec, shard, &starts[at], end);
+                watcher.changed(ShardId(at as u16), branch, &change);
                 match means.get_mut(at) {
                     Some(mean) => mean.add(&change),
                     None => means.push(Mean::of(change)),
@@ -296,7 +323,9 @@ impl Sequential {
             let first = layer * self.spec.network.shards_per_layer;
             for (at, step) in steps.clone().enumerate() {
                 let reports = self.train_layer(layer, step, below.get(at), workers)?;
-                if !progress.add(first, step, &reports) {
+                // With all shards at the end, the chapter would look complete without its table.
+                let is_end = layer + 1 == self.spec.network.depth() && step + 1 == steps.end;
+                if !progress.add(first, step, &reports) && !is_end {
                     return Ok(false);
                 }
             }

@@ -140,6 +140,7 @@ impl Attacker {
                 found: Hash([7; 32]),
                 starts: 0,
                 is_direct: true,
+                is_contested: false,
             }),
             own_work: OwnWork::Absent,
             signature: Vec::new(),

@@ -6,8 +6,8 @@ use std::{fs, process::Command};
 
 use serde_json::Value;
 
-use super::sweeps::named;
-use crate::support::{Node, Outcome, machines::Machines, said};
+use super::sweeps::{assert_are_runs_of_train, named};
+use crate::support::{Node, Outcome, machines::Machines, said, says};
 
 const SMALL: [&str; 3] = ["--data=digits:400+200", "--layers=784,16", "--threads=1"];
 
@@ -38,6 +38,54 @@ fn an_interrupted_sweep_keeps_the_run_in_training() {
     first.signal("-INT");
     assert_eq!(first.child.wait().unwrap().code(), Some(130));
     assert_eq!(named(&machines.local(0, &["runs", "--kept", "--json"]), "kept").len(), 1);
+}
+
+#[test]
+fn a_sweep_gives_out_only_sealed_models() {
+    for (number, flags) in
+        [["--branches=2", "--delta=u8"], ["--branches=1", "--delta=f32"]].iter().enumerate()
+    {
+        let machines = Machines::on_this_host();
+        let words =
+            [&["--alone", "--epochs=8", "--chapter-steps=4", "--vary=seed=1..2"], &flags[..]]
+                .concat();
+        let mut faulty = sweep(&machines, &[&words[..], &["--out=best.safetensors"]].concat());
+        faulty.env("FFP2P_TEST_FAULT", format!("1,{}", 20 * number));
+        let failed = said(faulty);
+        assert!(failed.code == 1 && failed.err.contains("computes wrongly"), "{failed:?}");
+        let file = machines.folder("desk").join("best.safetensors");
+        assert!(!file.exists());
+
+        assert_eq!(said(sweep(&machines, &words)).code, 0);
+        let out = format!("--out={}", file.display());
+        let exported = said(machines.command(0, &["export", &out]));
+        assert!(exported.out.contains("sealed: "), "{exported:?}");
+        let inspected = machines.local(0, &["inspect", file.to_str().unwrap()]);
+        assert!(inspected.contains("gave equal bytes"), "{inspected}");
+    }
+}
+
+#[test]
+fn a_faulty_first_machine_does_not_wait_for_helpers() {
+    let machines = Machines::on_this_host();
+    let mut command = sweep(&machines, &["--epochs=2", "--vary=seed=1", "--listen=127.0.0.1:0"]);
+    command.env("FFP2P_TEST_FAULT", "1,0");
+    assert_eq!(Node::start(command).child.wait().unwrap().code(), Some(1));
+}
+
+#[test]
+fn a_faulty_helper_is_named_and_its_runs_are_trained_again() {
+    let machines = Machines::on_this_host();
+    let flags = ["--epochs=4", "--chapter-steps=4", "--vary=seed=1..3", "--listen=127.0.0.1:0"];
+    let mut first = Node::start_paused(sweep(&machines, &flags));
+    let mut helper = machines.join_command(1, &["--wait", "--node-name=attic"]);
+    helper.env("FFP2P_TEST_FAULT", "1,8");
+    let mut helper = Node::start(helper);
+    helper.wait_for("its verdict", says("this machine computes wrongly"));
+    first.wait_for("the verdict", says("attic computes wrongly"));
+    first.signal("-USR2");
+    let found = first.wait("comparison");
+    assert_are_runs_of_train(&machines, 9, &[&SMALL[..2], &flags[..2]].concat(), &found);
 }
 
 #[test]

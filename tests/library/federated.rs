@@ -235,7 +235,7 @@ fn is_harmless(message: &Message) -> bool {
         | Message::Call(_)
         | Message::Posted
         | Message::Goodbye => true,
-        Message::Request { .. } | Message::Announce { .. } => false,
+        Message::Request { .. } | Message::Announce { .. } | Message::ScorePart(_) => false,
     }
 }
 

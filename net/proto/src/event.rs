@@ -105,8 +105,8 @@ pub enum Input {
         /// Whether it sent bytes that do not match the hash.
         lied: bool,
     },
-    /// Answer to [`Output::Evaluate`]; without samples when it could not be done.
-    Evaluated(Score),
+    /// Answer to [`Output::Evaluate`]; without samples when it could not be done. A part comes with its details.
+    Evaluated(Score, Vec<u8>),
     /// Answer to [`Output::Check`].
     Checked {
         /// The check's number.
@@ -278,6 +278,8 @@ pub enum Output {
     Evaluate {
         /// The epoch, from 1.
         epoch: u64,
+        /// The part of the last score; `None` for all test samples.
+        part: Option<u8>,
         /// One checkpoint per shard of the model; all are in the store.
         checkpoints: Vec<Hash>,
     },

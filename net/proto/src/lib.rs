@@ -51,7 +51,7 @@ pub use known::checkpoints::fit_files::MAX_FIT_BYTES;
 pub use lifecycle::{delivery, phases, queue, requests, seats, selection, sweep};
 pub use message::{
     Audits, Batch, BatchRun, Change, Checkpoint, FitFiles, Heartbeat, Kept, Lease, MAX_LIST,
-    Message, Piece, Role, Score, SideWork, Span,
+    MAX_SCORE_DETAILS, Message, Piece, Role, Score, ScorePart, SideWork, Span,
 };
 pub use placement::pace::{Idle, Pace};
 #[doc(hidden)]
@@ -63,6 +63,7 @@ pub use seal::ledger::Page;
 pub use seal::receipt::{
     Claim, Comparison, Depth, Outcome, OwnWork, Receipt, Scope, Signer, Unkeyed,
 };
+pub use seal::solo::SoloLedger;
 pub use seal::tally::{Account, Cause, Discard, Tally};
 #[doc(hidden)]
 pub use side_work::quick_fit::{FitCommand, FitNews};

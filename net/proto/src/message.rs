@@ -12,6 +12,9 @@ use crate::{BlobRef, MAX_MEMBERS, NodeId, Page, Receipt, ShardId, Task, Term};
 /// Entries that one list in a message may hold; longer ones are refused before they are used.
 pub const MAX_LIST: usize = 256;
 
+/// The bytes of the details of a [`ScorePart`], at most. They fit into a broadcast.
+pub const MAX_SCORE_DETAILS: usize = 12 << 10;
+
 /// Whether a peer takes work.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Role {
@@ -127,6 +130,17 @@ pub struct Score {
     pub other_correct: u32,
 }
 
+/// The score of some test samples after the last epoch.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScorePart {
+    /// Which of the [`SCORE_PARTS`](crate::SCORE_PARTS) it is.
+    pub number: u8,
+    /// The counts.
+    pub score: Score,
+    /// What the shell has found by class and by layer.
+    pub details: Vec<u8>,
+}
+
 /// Everything a peer has to say about itself; sent every
 /// [`heartbeat_interval_ms`](crate::Config::heartbeat_interval_ms) and to every new connection. Among more than
 /// eight peers, it is sent less often unless it has news.
@@ -190,8 +204,10 @@ pub struct FitFiles {
 /// A piece of work beside the training.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Piece {
-    /// The score of an epoch, from 1, or of a part of the last one.
+    /// The score of an epoch, from 1.
     Score(u64),
+    /// A part of the last score.
+    ScorePart(u8),
     /// The fit of a tuning's quick model.
     Fit,
     /// A long check of a sampled chapter.
@@ -203,6 +219,7 @@ impl Piece {
     pub(crate) fn number(self) -> u64 {
         match self {
             Self::Score(epoch) => epoch,
+            Self::ScorePart(part) => part.into(),
             Self::Fit => u64::MAX - 1,
             Self::Audit => u64::MAX,
         }
@@ -303,6 +320,8 @@ pub enum Message {
     Call(Vec<NodeId>),
     /// To the members of a sweep: the sender has posted a new bulletin.
     Posted,
+    /// To all: a part of the last score, just found.
+    ScorePart(ScorePart),
 }
 
 impl Message {
@@ -327,6 +346,7 @@ impl Message {
             Self::Request { shards, .. } => shards.len() <= MAX_LIST,
             Self::Provenance(list) => list.len() <= MAX_LIST,
             Self::Call(list) => list.len() <= MAX_LIST,
+            Self::ScorePart(part) => part.details.len() <= MAX_SCORE_DETAILS,
             Self::Receipt(receipt) => receipt.is_bounded(),
             Self::LedgerWanted(counts) => counts.len() <= MAX_MEMBERS,
             Self::Ledger { page, .. } => {
@@ -338,6 +358,10 @@ impl Message {
                 true
             }
         }
+    }
+
+    pub(crate) fn has_results(&self) -> bool {
+        matches!(self, Self::Checkpoints(_) | Self::Changes(_) | Self::Merged { .. })
     }
 
     /// Bytes of the largest blob that it offers; 0 if it offers none.
@@ -353,6 +377,7 @@ impl Message {
             Self::Announce { batches: list, .. } => list.iter().map(|batch| batch.blob.size).max(),
             Self::Leases(_)
             | Self::Score(_)
+            | Self::ScorePart(_)
             | Self::Goodbye
             | Self::Request { .. }
             | Self::Provenance(_)

@@ -61,6 +61,7 @@ pub(crate) enum Signal {
     Uncovered(NodeId),
     /// This peer found the score of an epoch.
     Scored(Score),
+    ScoredPart(crate::ScorePart),
     /// This peer holds the whole model.
     Complete,
     /// No check of that model is open.

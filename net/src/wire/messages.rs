@@ -4,7 +4,7 @@
 //! further size checks.
 
 use ffp2p_proto::seats::{Offer, Seats};
-use ffp2p_proto::{Hash, Message, NodeId};
+use ffp2p_proto::{Hash, MAX_SCORE_DETAILS, Message, NodeId};
 use libp2p::Multiaddr;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -63,6 +63,17 @@ fn from_bytes_within<T: DeserializeOwned, const MAX: usize>(bytes: &[u8]) -> Res
         0 => Ok(value),
         rest => Err(WireError::Trailing(rest)),
     }
+}
+
+/// The details of a [`ScorePart`](ffp2p_proto::ScorePart); empty if they do not fit.
+pub fn encode_details(details: &impl Serialize) -> Vec<u8> {
+    to_bytes(details, MAX_SCORE_DETAILS).unwrap_or_default()
+}
+
+/// `None` unless these untrusted bytes are such details.
+pub fn decode_details<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    // The limit counts decoded bytes, and one encoded byte may stand for eight.
+    from_bytes_within::<T, { 8 * MAX_SCORE_DETAILS }>(bytes).ok()
 }
 
 pub(crate) fn encode(message: &Message, max: usize) -> Result<Vec<u8>, WireError> {

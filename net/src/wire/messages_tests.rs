@@ -98,6 +98,7 @@ fn receipt() -> Receipt {
             found: blob(9).hash,
             starts: u64::MAX,
             is_direct: true,
+            is_contested: false,
         }),
         own_work: OwnWork::Absent,
         signature: vec![7; 64],
@@ -160,6 +161,7 @@ fn every_kind() -> Vec<Message> {
         Message::Alive,
         Message::Call(vec![NodeId([1; 32])]),
         Message::Posted,
+        Message::ScorePart(ffp2p_proto::ScorePart { number: 3, score: score(), details: vec![7] }),
     ]
 }
 
@@ -182,6 +184,7 @@ fn kind(message: &Message) -> &'static str {
         Message::Alive => "Alive",
         Message::Call(_) => "Call",
         Message::Posted => "Posted",
+        Message::ScorePart(_) => "ScorePart",
     }
 }
 

@@ -200,7 +200,8 @@ impl<F: Frontend> Session<F> {
                 if let Some(path) = out.filter(|_| reporter.is_complete())
                     && let Some(best) = member.best()
                 {
-                    let model = member.fetch_model(best, Which::Best).await?;
+                    let (model, sealing) = member.fetch_model(best, Which::Best).await?;
+                    sealing.tell_if_absent(sink);
                     write_model(env, &model, path)?;
                     let (file, model) = (path.display().to_string(), model.hash().to_string());
                     sink.on_event(&Event::Saved { file, model });

@@ -23,8 +23,16 @@ use ffp2p_proto::{Checkpoint, Hash, NodeId, Page};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use crate::store::{Disk, StoreError, Writer, read_blob};
+use crate::{
+    data::memory,
+    spec::{Spec, checkpoint::checkpoints_len},
+    store::{Disk, StoreError, Writer, read_blob},
+    train::memory::branch_batches_len,
+};
 use table::{Location, Shared, Spill};
+
+/// Blobs may take one in so many parts of the machine's memory.
+const MEMORY_PARTS: u64 = 16;
 
 /// A notification for the node's loop.
 #[derive(Debug)]
@@ -209,9 +217,11 @@ impl BlobStore {
         }
     }
 
-    /// Raises the memory budget for a run whose checkpoints of one step, and batches of one branch, have this many bytes.
-    pub(super) fn make_room_for(&self, checkpoints: u64, batches: u64) {
-        self.shared.blobs.lock().make_room_for(checkpoints, batches);
+    /// Raises the memory budget for a large run. That goes further if the node has its machine to itself.
+    pub(super) fn make_room_for(&self, spec: &Spec, has_siblings: bool) {
+        let memory = memory::room().filter(|_| !has_siblings).unwrap_or(0);
+        let (checkpoints, batches) = (checkpoints_len(&spec.network), branch_batches_len(spec));
+        self.shared.blobs.lock().make_room_for(checkpoints, batches, memory / MEMORY_PARTS);
     }
 
     /// The checkpoints that an observer is fetching stay, even if they are removed.

@@ -20,6 +20,9 @@ pub(super) const MEMORY_BUDGET: u64 = 96 << 20;
 const HELD_STEPS: u64 = 5;
 const MAX_BUDGET: u64 = 192 << 20;
 
+/// With memory to spare, it keeps this many, which is all that it holds.
+const ALL_STEPS: u64 = 8;
+
 /// The budget has room for this much of a branch's batches, and grows for the rest, up to [`MAX_BATCHES`].
 const USUAL_BATCHES: u64 = MEMORY_BUDGET / 2;
 const MAX_BATCHES: u64 = 256 << 20;
@@ -74,9 +77,11 @@ pub(super) struct Blobs {
 }
 
 impl Blobs {
-    pub(super) fn make_room_for(&mut self, checkpoints: u64, batches: u64) {
+    pub(super) fn make_room_for(&mut self, checkpoints: u64, batches: u64, spare: u64) {
         let usual = checkpoints.saturating_mul(HELD_STEPS).clamp(MEMORY_BUDGET, MAX_BUDGET);
-        self.budget = usual + batches.min(MAX_BATCHES).saturating_sub(USUAL_BATCHES);
+        let least = usual + batches.min(MAX_BATCHES).saturating_sub(USUAL_BATCHES);
+        let all = checkpoints.saturating_mul(ALL_STEPS).saturating_add(batches);
+        self.budget = all.min(spare).max(least);
     }
 
     pub(super) fn fits(&self) -> bool {

@@ -122,9 +122,10 @@ impl Node {
         self.own_state.subscribe()
     }
 
-    /// Other nodes use this machine's processor too, so this one checks nothing unasked.
+    /// Other nodes use this machine's processor too, so this one checks nothing unasked, and saves memory.
     pub(crate) fn share_processor(&mut self) {
         self.state.share_processor();
+        self.shell.store.make_room_for(&self.shell.spec, true);
     }
 
     /// Runs until the run is complete or the node is stopped.

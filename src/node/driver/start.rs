@@ -12,7 +12,7 @@ use super::{Node, REPLICA_ONLY};
 use crate::{
     env::Env,
     events::EventSink,
-    ff::{NetworkSpec, encoded_len},
+    ff::NetworkSpec,
     model::shares_last_score,
     node::{
         blobs::{BlobStore, StoreEvent},
@@ -33,7 +33,7 @@ use crate::{
         reporting::Reporter,
         sharing::Serving,
         shell::Shell,
-        trainer::{ComputeGate, InjectedFault, Reply, Trainer},
+        trainer::{ComputeGate, Reply, Trainer},
         types::{Fetched, Inputs, Launch, Settings},
     },
     spec::{
@@ -42,7 +42,7 @@ use crate::{
     },
     store::{Audience, Disk},
     system::{activity::Working, pool::Pool},
-    train::{random_starts::RandomStarts, schedule::Schedule},
+    train::{fault::InjectedFault, random_starts::RandomStarts, schedule::Schedule},
 };
 
 const REPLY_QUEUE: usize = 64;
@@ -253,19 +253,6 @@ impl Node {
     }
 }
 
-/// The bytes of batches that a branch should keep in memory. Convolutions do so much work for each byte that theirs may spill.
-fn branch_batches_len(spec: &Spec) -> u64 {
-    let network = &spec.network;
-    if !spec.placement.is_by_chapter() || network.layers.is_convolutional() {
-        return 0;
-    }
-    let largest = network.shards().into_iter().map(|shard| encoded_len(network, shard)).max();
-    // A layer's batches are freed only as the last shard above reads them.
-    let shards = 2 * network.shards_per_layer as u64 - 1;
-    let steps = spec.chapter_steps.div_ceil(network.branches.into());
-    (largest.unwrap_or(0) as u64).saturating_mul(shards).saturating_mul(steps)
-}
-
 fn branch_results_len(network: &NetworkSpec) -> u64 {
     if !network.is_merged() {
         return checkpoints_len(network);
@@ -304,7 +291,7 @@ fn open_store(
         store.insert(checkpoint.blob.hash, bytes);
         fetched.push(checkpoint);
     }
-    store.make_room_for(checkpoints_len(&spec.network), branch_batches_len(spec));
+    store.make_room_for(spec, false);
     Ok((Arc::new(store), Restored { ledgers, stored, fetched }))
 }
 

@@ -78,6 +78,7 @@ async fn model_of_a_lossy_node(run: Run) -> (Option<Hash>, usize) {
         checkpoints,
         provenance: Vec::new(),
         seal: seal.clone(),
+        score_parts: Vec::new(),
     };
     assert!(node.shell.completion.complete(with(ends.clone())));
     let model = node.shell.completion.model();
@@ -125,10 +126,10 @@ async fn cancelled_scoring_reports_nothing() {
     let run = Spec::builder().layers([784, 12]).check(data).unwrap();
     let mut node = node(run).await;
     let completion = &mut node.shell.completion;
-    completion.score(1, vec![Hash([0; 32])]);
+    completion.score(1, None, vec![Hash([0; 32])]);
     assert_eq!(completion.next().await.unwrap().unwrap().len(), 2, "a lost one, and no score");
     completion.cancel();
-    completion.score(1, vec![Hash([0; 32])]);
+    completion.score(1, None, vec![Hash([0; 32])]);
     assert!(completion.next().await.unwrap().unwrap().is_empty());
     close(node).await;
 }

@@ -25,13 +25,12 @@ use crate::{
     store::{
         Disk, Origin,
         kept::{
-            assembly::stored_seal,
             catalogue::{Catalogue, Entry, Storage},
             helped::{MAX_RUNS, is_owed},
             summary::Summary,
         },
-        ledger::{SealedModel, has_ledger},
         quick_model,
+        seal::{SealedModel, StoredSeal},
     },
     system::{activity::note_transfer, now_ms},
 };
@@ -100,10 +99,8 @@ impl Archived {
                 })
                 .collect::<Option<_>>()?;
 
-            let hashes = Vec::from_iter(ends.iter().map(|(end, _)| end.blob.hash));
-            let seal = stored_seal(&spec, std::slice::from_ref(&store))
-                .filter(|it| it.seal.ends == hashes);
-            if seal.is_none() && has_ledger(&entry.folder_in(&store)) {
+            let seal = StoredSeal::of(&spec, &[&store]);
+            if !ends.iter().all(|(end, _)| seal.admits_blob(end.blob.hash)) {
                 return None;
             }
 
@@ -122,7 +119,7 @@ impl Archived {
                 Self::new(entry, &spec, ends.iter().map(|(end, _)| *end).collect(), summary);
             archived.manifest.quick = blob;
             archived.files = files;
-            if let Some(seal) = &seal {
+            if let Some(seal) = seal.model() {
                 archived.add_seal(seal);
             }
             (blob.is_some() || spec.late_fit_inputs().is_none()).then_some(archived)

@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
-use ffp2p_net::{Config, Handle, MAX_BLOB, PeerInfo, ReceiptKey, is_node_name};
+use ffp2p_net::{Config, Handle, MAX_BLOB, PeerInfo, is_node_name};
 use ffp2p_proto::{BlobRef, Checkpoint, Hash, MAX_FIT_BYTES, Seal, Span, requests::Status};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -25,7 +25,8 @@ use crate::{
     spec::Spec,
     store::{
         kept::{catalogue::Catalogue, summary::Summary},
-        ledger::{MAX_SEAL_BYTES, SealedModel},
+        ledger::MAX_LEDGER_BYTES,
+        seal::SealedModel,
     },
 };
 
@@ -114,7 +115,7 @@ impl Offer {
                 end.step == plan.steps && end.blob.size <= plan.most_bytes.min(MAX_BLOB)
             })
             && manifest.quick.is_none_or(|quick| quick.size <= MAX_FIT_BYTES)
-            && manifest.seal.is_none_or(|seal| seal.size <= MAX_SEAL_BYTES);
+            && manifest.seal.is_none_or(|seal| seal.size <= MAX_LEDGER_BYTES);
         is_valid.then_some(Self { spec, manifest, holder: String::new() })
     }
 
@@ -179,8 +180,8 @@ impl Offer {
         let visit = Visit::to_archives(net.clone());
         let file = download_model(env, &visit, blob, Patience::WhileOffered, sink).await?;
         let ends = Vec::from_iter(self.blobs().map(|blob| blob.hash));
-        let seal = SealedModel::from_bytes(&file).map(|sealed| sealed.seal);
-        match seal.filter(|seal| seal.holds(&self.spec.run_plan(), &ends, &ReceiptKey::default())) {
+        let seal = SealedModel::open(&file, &self.spec).map(|sealed| sealed.seal);
+        match seal.filter(|seal| seal.ends == ends) {
             Some(seal) => Ok(Some(seal)),
             None => Err(JoinError::Peer(format!(
                 "the seal that {} has of this model does not hold; export on another machine of the run",

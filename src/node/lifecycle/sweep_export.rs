@@ -138,9 +138,10 @@ async fn fetch(
         )));
     }
     (query.check)(member.plan().spec(run))?;
-    let model = member.fetch_model(run, query.which).await?;
+    let (model, sealing) = member.fetch_model(run, query.which).await?;
     let text =
         format!("{what} of sweep {}: {}", member.plan().name(), row.in_words(comparison.metric));
     note(sink, Note::new(format!("exporting {text}")).headline(Topic::Exporting, text));
+    sealing.tell(sink);
     Ok(model)
 }

@@ -17,7 +17,7 @@ use ffp2p_proto::{
 
 use crate::{
     events::progress::Prepared, node::sharing::Demand, spec::Spec, store::kept::summary::Summary,
-    store::ledger::SealedModel,
+    store::seal::SealedModel,
 };
 
 /// How long a node counts as new: enough to find its peers, and too short to lose much work.

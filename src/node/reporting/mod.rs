@@ -23,7 +23,7 @@ use tokio::time::Instant;
 
 use super::sharing::Fetched;
 use crate::{
-    events::checks::Checks,
+    events::checks::{Checks, FAULTY_HERE, FAULTY_PEER},
     events::{
         Event, EventSink, Former, LinkTraffic, MachinePace, Note, NoteKind, StepRate, Stopped,
         ready,
@@ -41,9 +41,6 @@ pub(crate) use effort::time_shares;
 pub(crate) use names::Names;
 
 const MAX_PACES: usize = 64;
-
-const FAULTY_HERE: &str = "this machine computes wrongly, so its work is done again and it gets no more. Test its memory (memtest86+), \
-    undo any overclocking and check its cooling; then start ffp2p again";
 
 pub(super) struct Reporter {
     sink: Box<dyn EventSink>,
@@ -433,7 +430,7 @@ impl Reporter {
             }
             Notice::Faulty(peer) if self.names.is_own(peer) => return self.note(FAULTY_HERE),
             Notice::Faulty(peer) => {
-                return self.note_about(peer, "computes wrongly, and gets no more work; its owner should test its memory and its processor");
+                return self.note_about(peer, FAULTY_PEER);
             }
             Notice::Undecided { chapter } => {
                 return self.note(format!(

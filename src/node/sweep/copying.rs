@@ -20,8 +20,8 @@ use tokio::{
 
 use super::{
     messages::{ANSWER_TIMEOUT, Question, TICK},
+    parcel::{Parcel, Set},
     shared::Shared,
-    shelf::{Parcel, Set},
 };
 use crate::system::{activity::note_transfer, pool::Pool};
 
@@ -68,11 +68,18 @@ pub(super) async fn fetch_set(shared: &Shared, transfer: Transfer) -> Option<Set
     let Transfer { run, from, is_urgent } = transfer;
     let net = shared.net()?;
     let plan = shared.plan.run_plan(run);
-    let parcel: Parcel =
+    let mut parcel: Parcel =
         Question::Parcel(run).ask(net, from).await.filter(|it: &Parcel| it.fits(plan))?;
     let mut held = parcel.held(plan);
     held.sources.push(net.machines().remove(&from)?);
     if !shared.state().wants(run, &held) {
+        return None;
+    }
+
+    if let Some(ledger) = &mut parcel.ledger {
+        ledger.bytes = fetch_blob(net, from, ledger.blob, is_urgent).await?;
+    }
+    if parcel.lacks_seal(plan) {
         return None;
     }
 

@@ -25,6 +25,7 @@ use crate::{
     cache::models::kept_model,
     data::counted,
     env::Env,
+    events::checks::Sealing,
     model::{Model, ModelError, Which, adopt_baseline},
     node::{
         FoundRun, JoinError, NodeError,
@@ -177,7 +178,11 @@ pub(crate) fn saved_rows(env: &Env) -> BTreeMap<Hash, Row> {
 
 impl Member {
     /// The model of a finished run, from this machine or from a member.
-    pub(crate) async fn fetch_model(&self, run: u16, which: Which) -> Result<Model, JoinError> {
+    pub(crate) async fn fetch_model(
+        &self,
+        run: u16,
+        which: Which,
+    ) -> Result<(Model, Sealing), JoinError> {
         let (shared, plan) = (&self.shared, self.plan());
         if let Some(blob) = plan.runs()[usize::from(run)].quick {
             let file = match (kept_model(&shared.env, blob), self.net()) {
@@ -205,7 +210,7 @@ impl Member {
             };
             let transfer = Transfer { run, from, is_urgent: true };
             if let Some(set) = fetch_set(shared, transfer).await {
-                return Ok(shared.assemble(run, &set, which)?);
+                return Ok(shared.give_out(run, &set, which)?);
             }
             shared.state().sweep.end_transfer(transfer, true, shared.now());
             offered = Instant::now();

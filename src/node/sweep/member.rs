@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     env::Env,
-    events::{Comparison, EventSink, RankMetric},
+    events::{Comparison, EventSink, RankMetric, checks::Sealing},
     model::{Model, Which},
     node::{
         JoinError, NodeError, OwnState, description::about_absent_data,
@@ -195,7 +195,11 @@ impl Member {
     }
 
     /// The model of a run, if this machine holds it.
-    pub(crate) fn local_model(&self, run: u16, which: Which) -> Option<Result<Model, JoinError>> {
+    pub(crate) fn local_model(
+        &self,
+        run: u16,
+        which: Which,
+    ) -> Option<Result<(Model, Sealing), JoinError>> {
         let shared = &self.shared;
         if shared.options.purpose == Purpose::Look {
             shared.shelf.restore(run, false, &[]);
@@ -203,7 +207,7 @@ impl Member {
         let set = shared.read(run)?;
         let digest = set.parcel.digest(shared.plan.run_plan(run));
         let claimed = shared.judged().sweep.claims().result(run)?.model;
-        (claimed == digest).then(|| Ok(shared.assemble(run, &set, which)?))
+        (claimed == digest).then(|| Ok(shared.give_out(run, &set, which)?))
     }
 
     /// Makes sure that a later command finds the results and the model of this run.

@@ -5,6 +5,7 @@
 //! Rule: a run of a sweep has the bytes that `train` gives, whoever has trained or resumed it.
 
 mod caveats;
+mod checks;
 pub(crate) mod comparison;
 mod copying;
 mod exchange;
@@ -14,6 +15,7 @@ mod member;
 mod messages;
 mod options;
 mod outcome;
+mod parcel;
 mod plan;
 mod reporter;
 mod saved;

@@ -17,7 +17,7 @@ use ffp2p_net::{Handle, Progress};
 use ffp2p_proto::{
     Hash, NodeId, Time,
     requests::MachineKey,
-    sweep::{Course, DONE, Held, Options, Sweep, Transfer, Work},
+    sweep::{Course, DONE, Held, Options, Status, Sweep, Transfer, Work, short_key},
 };
 use parking_lot::{Mutex, MutexGuard};
 use tokio::{runtime, time::sleep};
@@ -27,13 +27,15 @@ use super::{
     messages::{Bulletin, TICK},
     options::{MemberOptions, Purpose},
     outcome::{Outcome, Record, Statement},
+    parcel::Set,
     plan::Plan,
     saved::{Results, Saved},
-    shelf::{Set, Shelf},
+    shelf::Shelf,
     state::State,
 };
 use crate::{
     env::Env,
+    events::checks::{Checks, FAULTY_HERE, Sealing},
     model::{Findings, Model, ModelError, Which},
     node::JoinError,
     spec::Run,
@@ -43,6 +45,9 @@ use crate::{
 
 /// New results reach the disk at most this often, unless they are this machine's own.
 const SAVE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How long a faulty machine waits for its peers to hear of that.
+const NEWS_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Shared {
     pub(super) env: Env,
@@ -123,7 +128,8 @@ impl Shared {
         for (is_own, results) in
             own.into_iter().map(|it| (true, it)).chain(earlier.map(|it| (false, it)))
         {
-            for machine in results.banned {
+            // A machine that was banned from an earlier sweep may have been repaired.
+            for machine in results.banned.into_iter().filter(|_| is_own) {
                 self.state().sweep.claims_mut().ban(machine);
             }
             for record in results.records {
@@ -361,20 +367,43 @@ impl Shared {
         inputs.run(&self.env, &self.plan.runs()[usize::from(run)])
     }
 
-    pub(super) fn assemble(&self, run: u16, set: &Set, which: Which) -> Result<Model, ModelError> {
-        let spec = self.plan.spec(run);
-        let steps = spec.network.steps;
-        Model::assemble(&self.env, spec, steps, Vec::new(), which, |shard| {
-            let mut checkpoints = set.parcel.checkpoints.iter();
-            set.blob(&checkpoints.find(|it| (it.shard, it.step) == (shard, steps))?.blob.hash)
-                .cloned()
-        })
+    /// The model of a set, as the user gets it.
+    pub(super) fn give_out(
+        &self,
+        run: u16,
+        set: &Set,
+        which: Which,
+    ) -> Result<(Model, Sealing), ModelError> {
+        let plan = self.plan.run_plan(run);
+        let checks = set.parcel.seal(plan).map(|seal| Checks::of(&seal, plan));
+        let model = set.assemble(&self.env, self.plan.spec(run), which)?;
+        Ok((model, checks.map_or(Sealing::Absent, Sealing::Sealed)))
+    }
+
+    /// This machine has failed its own check. If it has asked for the sweep, it could not judge the others' results either,
+    /// so its command fails once they have heard.
+    pub(super) fn ban_self(&self) {
+        let machine = self.options.machine.id().key();
+        self.state().ban_self(machine);
+        self.save();
+        if self.options.purpose != Purpose::Ask {
+            return self.state().note(FAULTY_HERE.to_owned());
+        }
+
+        let has_heard = |status: &Status| status.banned.contains(&short_key(&machine));
+        let began = Instant::now();
+        while !self.state().sweep.statuses().all(|(_, status)| has_heard(status))
+            && began.elapsed() < NEWS_TIMEOUT
+        {
+            std::thread::sleep(TICK);
+        }
+        self.state().fail(JoinError::Peer(FAULTY_HERE.to_owned()));
     }
 
     /// Scores the last checkpoints of a run.
     pub(super) fn score(&self, run: u16, set: &Set, pool: &Pool) -> Result<Outcome, JoinError> {
         let Run { data, .. } = self.run(run)?;
-        let model = self.assemble(run, set, Which::Best)?;
+        let model = set.assemble(&self.env, self.plan.spec(run), Which::Best)?;
         let findings =
             pool.inside(|| Findings::of(&self.env, &model, &data, self.plan.parts(run), pool));
         let findings = findings.map_err(|error| JoinError::Input(error.to_string()))?;

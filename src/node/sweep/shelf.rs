@@ -10,35 +10,33 @@ use std::{
 };
 
 use bytes::Bytes;
-use ffp2p_proto::{
-    Checkpoint, Hash, RunPlan,
-    requests::MachineKey,
-    sweep::{DONE, Held},
-};
+use ffp2p_proto::{Hash, requests::MachineKey};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::{outcome::Curve, plan::Plan};
-use crate::store::ledger::lacks_seal;
+use super::{
+    parcel::{LedgerBlob, Parcel, Set},
+    plan::Plan,
+};
 use crate::{
     cache::{
         files::SHORT_HASH,
         owned_files::{self, OwnedFiles},
     },
     env::Env,
+    model::Which,
     node::{lifecycle::content::Content, sharing::Spool},
     store::{
         Audience, Disk, Origin, StateDir, StoreError, StoreUser,
         kept::catalogue::{Catalogue, Entry, Role, Scope},
+        ledger::read_ledger,
         read_blob, run_folder,
+        seal::{SealedModel, StoredSeal},
     },
 };
 
 /// Unfinished sets that stay in memory for the peers that are fetching them, while the training goes on.
 const MAX_LENT: usize = 2;
-
-/// The most checkpoints in a set: one for each shard, and the tables of adaptive negatives.
-const MAX_CHECKPOINTS: usize = 4096;
 
 /// A kept run's store for checkpoints that other machines have computed, which `train` must not take for its own.
 const FOREIGN_STORE: &str = "sweep";
@@ -63,98 +61,6 @@ pub(crate) enum Place {
     Folder(PathBuf),
     /// In temporary files.
     Nowhere,
-}
-
-/// A run's checkpoints at one step, without their bytes, and what is known of their origin.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Parcel {
-    pub(super) checkpoints: Vec<Checkpoint>,
-    /// The digest of the checkpoints after the first chapter.
-    pub(super) first: Option<Hash>,
-    pub(super) sources: Vec<MachineKey>,
-    pub(super) curve: Curve,
-}
-
-impl Parcel {
-    /// A full list loses its oldest machine, so that a sender cannot keep itself out by filling it.
-    pub(super) fn add_source(&mut self, machine: MachineKey) {
-        self.sources.retain(|source| *source != machine);
-        if self.sources.len() >= MAX_SOURCES {
-            self.sources.remove(0);
-        }
-        self.sources.push(machine);
-    }
-
-    pub(super) fn is_foreign_to(&self, machine: MachineKey) -> bool {
-        self.sources.iter().any(|source| *source != machine)
-    }
-
-    /// The checkpoints of the model's shards, at the furthest step that has them all.
-    fn model(&self, plan: &RunPlan) -> Vec<Checkpoint> {
-        let steps = BTreeSet::from_iter(self.checkpoints.iter().map(|checkpoint| checkpoint.step));
-        let complete = steps.into_iter().rev().find_map(|step| {
-            let find =
-                |shard| self.checkpoints.iter().find(|it| (it.shard, it.step) == (shard, step));
-            plan.model_shards().map(|shard| find(shard).copied()).collect::<Option<_>>()
-        });
-        complete.unwrap_or_default()
-    }
-
-    pub(super) fn step(&self, plan: &RunPlan) -> u64 {
-        self.model(plan).first().map_or(0, |checkpoint| checkpoint.step)
-    }
-
-    pub(super) fn digest(&self, plan: &RunPlan) -> Hash {
-        Hash::of(&Vec::from_iter(self.model(plan).iter().flat_map(|it| it.blob.hash.0)))
-    }
-
-    pub(super) fn held(&self, plan: &RunPlan) -> Held {
-        let permille = permille(self.step(plan), plan.steps);
-        Held { permille, digest: self.digest(plan), sources: self.sources.clone() }
-    }
-
-    /// Whether an untrusted parcel is no larger than a set of this run.
-    pub(super) fn fits(&self, plan: &RunPlan) -> bool {
-        let of_model = self.checkpoints.iter().filter(|it| Some(it.shard) != plan.feedback_shard());
-        let tables = plan.feedback_lag().map_or(0, |lag| lag as usize + 1);
-        let count = plan.model_shards().count();
-        of_model.count() == count
-            && self.checkpoints.len() <= MAX_CHECKPOINTS.min(count + tables)
-            && self.checkpoints.iter().all(|it| it.blob.size <= plan.most_bytes)
-            && (1..=plan.steps).contains(&self.step(plan))
-            && self.sources.len() <= MAX_SOURCES
-    }
-}
-
-/// The most machines that a set names as its origin.
-const MAX_SOURCES: usize = 64;
-
-/// Only the last step gives [`DONE`], and only none gives 0.
-pub(super) fn permille(step: u64, steps: u64) -> u16 {
-    let exact = u128::from(step.min(steps)) * u128::from(DONE) / u128::from(steps.max(1));
-    (exact as u16).max(u16::from(step > 0))
-}
-
-/// A parcel with the bytes of its checkpoints, in their order.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Set {
-    pub(super) parcel: Parcel,
-    pub(super) blobs: Vec<Bytes>,
-}
-
-impl Set {
-    pub(super) fn new(checkpoints: Vec<(Checkpoint, Bytes)>, origin: &Parcel) -> Self {
-        let (checkpoints, blobs) = checkpoints.into_iter().unzip();
-        Self { parcel: Parcel { checkpoints, ..origin.clone() }, blobs }
-    }
-
-    pub(super) fn checkpoints(&self) -> Vec<(Checkpoint, Bytes)> {
-        self.parcel.checkpoints.iter().copied().zip(self.blobs.iter().cloned()).collect()
-    }
-
-    pub(super) fn blob(&self, hash: &Hash) -> Option<&Bytes> {
-        self.blobs.get(self.parcel.checkpoints.iter().position(|it| it.blob.hash == *hash)?)
-    }
 }
 
 #[derive(Debug)]
@@ -236,10 +142,10 @@ impl Shelf {
         }
 
         let _writing = self.writing.lock();
-        let sets = Disk::stores(&folder).into_iter().map(|store| {
+        let sets = Disk::stores(&folder).into_iter().filter_map(|store| {
             let mut listed = Disk::listed(&store, spec).unwrap_or_default();
-            let of_run = run_folder(&store, &spec.run_id().to_string());
-            if lacks_seal(&of_run, listed.iter().map(|(checkpoint, _)| checkpoint)) {
+            let seal = StoredSeal::of(spec, &[&store]);
+            if !seal.lets_resume(listed.iter().map(|(checkpoint, _)| checkpoint)) {
                 listed.clear();
             }
             let all = Parcel {
@@ -247,19 +153,30 @@ impl Shelf {
                 ..Parcel::default()
             };
             let step = all.step(plan);
+            let earliest = plan.chapter_start(plan.chapter_ending(step));
             listed.retain(|(it, _)| match Some(it.shard) == plan.feedback_shard() {
-                true => plan.tables_from(step).chain([step]).any(|needed| needed == it.step),
-                false => it.step == step,
+                true => plan.tables_from(earliest).chain([step]).any(|needed| needed == it.step),
+                false => it.step == step || (it.step == earliest && step < plan.steps),
             });
+            let ledger = match seal.model() {
+                Some(sealed) => Some(sealed.seal.ledger.clone()),
+                None => read_ledger(&run_folder(&store, &spec.run_id().to_string())).ok()?,
+            };
             let is_own = matches!(self.place, Place::Kept(_)) && !store.ends_with(FOREIGN_STORE);
-            ((step, is_own), listed)
+            Some(((step, is_own), listed, ledger))
         });
-        let ((_, is_own), listed) = sets.filter(|(it, _)| it.0 > 0).max_by_key(|(it, _)| *it)?;
+        let furthest = sets.filter(|(it, ..)| it.0 > 0).max_by_key(|(it, ..)| *it);
+        let ((_, is_own), listed, ledger) = furthest?;
 
         let files = listed.iter().map(|(it, blobs)| blobs.join(it.blob.hash.to_string()));
         let files = files.map(Content::Stored).collect();
         let checkpoints = listed.into_iter().map(|(checkpoint, _)| checkpoint).collect();
-        let mut parcel = Parcel { checkpoints, ..Parcel::default() };
+        let ledger = ledger.as_ref().map(LedgerBlob::of);
+        let mut parcel = Parcel { checkpoints, ledger, ..Parcel::default() };
+        // A sweep stores no model before its checks, so `train` has finished this one.
+        if parcel.lacks_seal(plan) {
+            parcel.ledger = None;
+        }
         let digest = parcel.digest(plan);
         if let Some(known) = known.iter().find(|known| known.digest == digest) {
             parcel.first = known.first;
@@ -337,6 +254,14 @@ impl Shelf {
         let step = set.parcel.step(self.plan.run_plan(run));
         if self.step_in(run, disk.store()) > step {
             return Ok(None);
+        }
+        if let Some(ledger) = set.parcel.ledger() {
+            disk.replace_ledger(ledger)?;
+        }
+        if let Some(seal) = set.parcel.seal(self.plan.run_plan(run))
+            && let Ok(model) = set.assemble(&self.env, spec, Which::Best)
+        {
+            SealedModel { model: model.hash(), seal }.write(disk.store(), spec)?;
         }
         disk.replace(&set.checkpoints())?;
         if !is_foreign && self.step_in(run, &folder.join(FOREIGN_STORE)) <= step {
@@ -465,7 +390,10 @@ impl Shelf {
 
     pub(super) fn part(&self, hash: &Hash, offset: u64, len: u32) -> Option<Bytes> {
         let Contents { stored, lent, .. } = &mut *self.contents.lock();
-        if let Some(blob) = lent.iter().find_map(|set| set.blob(hash)) {
+        let mut parcels =
+            lent.iter().map(|set| &set.parcel).chain(stored.values().map(|it| &it.parcel));
+        let ledger = parcels.find_map(|parcel| parcel.ledger_bytes(hash));
+        if let Some(blob) = ledger.or_else(|| lent.iter().find_map(|set| set.blob(hash))) {
             return ffp2p_net::cut(blob, offset, len);
         }
         stored.values_mut().find_map(|Shelved { parcel, files }| {

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ffp2p_net::Progress;
 use ffp2p_proto::{
-    Hash, NodeId, Time,
+    Hash, MAX_MEMBERS, NodeId, Time,
     requests::MachineKey,
-    sweep::{Claim, DONE, Held, Sweep, Work},
+    sweep::{Claim, DONE, Held, Sweep, Work, short_key},
 };
 
 use super::{
@@ -15,7 +15,7 @@ use super::{
     outcome::{Curve, Record, Statement},
     plan::Plan,
 };
-use crate::node::JoinError;
+use crate::{events::checks::FAULTY_PEER, node::JoinError};
 
 /// The ids of records that are not fetched again. When there are more, the list begins anew.
 const MAX_SEEN: usize = 1 << 14;
@@ -106,6 +106,12 @@ impl State {
         self.drop_refuted();
     }
 
+    pub(super) fn ban_self(&mut self, machine: MachineKey) {
+        self.sweep.claims_mut().ban_self();
+        self.named.insert(machine);
+        self.drop_refuted();
+    }
+
     /// Drops the records whose claims no longer stand, and names the machines that are newly banned.
     fn drop_refuted(&mut self) {
         self.revision += 1;
@@ -133,7 +139,12 @@ impl State {
         bulletin: Bulletin,
         now: Time,
     ) {
+        let has_failed = bulletin.status.banned.contains(&short_key(&machine));
         self.sweep.set_peer(id, machine, bulletin.status, now);
+        if has_failed && self.named.len() < MAX_MEMBERS && self.named.insert(machine) {
+            self.note(format!("{} {FAULTY_PEER}", bulletin.name));
+            self.drop_refuted();
+        }
         self.peers.insert(id, (bulletin.name, bulletin.curve));
     }
 
@@ -169,6 +180,10 @@ impl State {
             Some(error) => self.note(format!("{error}; trying again later")),
             None => {}
         }
+    }
+
+    pub(super) fn fail(&mut self, error: JoinError) {
+        self.failure = Some(error);
     }
 
     pub(super) fn take_failure(&mut self) -> Option<JoinError> {

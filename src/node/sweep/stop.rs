@@ -5,6 +5,10 @@ use crate::{node::JoinError, train::diverged::Diverged};
 pub(super) enum Stop {
     Yielded,
     Diverged(Diverged),
+    /// The checkpoints from which it went on have failed their check.
+    WrongStart,
+    /// This machine has failed its own check.
+    Faulty,
     Failed(JoinError),
 }
 
@@ -18,7 +22,7 @@ impl Stop {
     pub(super) fn into_failure(self) -> Result<(), JoinError> {
         match self {
             Self::Failed(error) => Err(error),
-            Self::Yielded | Self::Diverged(_) => Ok(()),
+            Self::Yielded | Self::Diverged(_) | Self::WrongStart | Self::Faulty => Ok(()),
         }
     }
 }

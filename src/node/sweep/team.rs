@@ -6,7 +6,7 @@ use std::{ops::ControlFlow, sync::Arc};
 
 use ffp2p_net::Config;
 use ffp2p_proto::{
-    Checkpoint,
+    Checkpoint, NodeId,
     phases::Standing,
     sweep::{Course, DONE},
 };
@@ -18,8 +18,8 @@ use tokio::{
 
 use super::{
     messages::TICK,
+    parcel::{LedgerBlob, Parcel, Set},
     shared::Shared,
-    shelf::{Parcel, Set},
     stop::Stop,
 };
 use crate::{
@@ -56,8 +56,8 @@ pub(super) fn train(
             of_sink.lock().push(epoch, value);
         }
     };
-    let checkpoints = start.map(Set::checkpoints).unwrap_or_default();
-    let launch = Launch { fetched: Fetched { checkpoints, ledger: None }, ..run.clone().into() };
+    let fetched = start.map(|set| as_fetched(shared, set));
+    let launch = Launch { fetched: fetched.unwrap_or_default(), ..run.clone().into() };
     let settings = Settings {
         threads: shared.options.threads,
         nice: shared.options.nice,
@@ -106,13 +106,18 @@ pub(super) fn train(
     match ended.ok_or(Stop::Yielded)? {
         Ok(ControlFlow::Continue(Departure::Recalled(Some(finished)))) => {
             origin.curve = curve.lock().clone();
-            // A set travels without the ledger to which a basis refers.
-            let ends = finished.checkpoints.into_iter();
-            let ends = ends.map(|(end, bytes)| (Checkpoint { basis: 0, ..end }, bytes));
-            Ok(Set::new(ends.collect(), &origin))
+            origin.ledger = Some(LedgerBlob::of(&finished.seal.seal.ledger));
+            Ok(Set::new(finished.checkpoints, &origin))
         }
         Ok(_) => Err(Stop::Yielded),
         Err(NodeError::Diverged(diverged)) => Err(Stop::Diverged(diverged)),
         Err(error) => Err(JoinError::from(error).into()),
     }
+}
+
+fn as_fetched(shared: &Shared, set: &Set) -> Fetched {
+    // The ledger has these results in this machine's account.
+    let by = NodeId(shared.options.machine.id().key());
+    let own = set.checkpoints().into_iter().map(|(it, bytes)| (Checkpoint { by, ..it }, bytes));
+    Fetched { checkpoints: own.collect(), ledger: set.parcel.ledger() }
 }

@@ -12,11 +12,12 @@ use ffp2p_proto::{
 };
 
 use super::{
+    checks::Checks,
     copying::{accept, fetch_set},
     messages::TICK,
     outcome::{Curve, DIVERGED, Outcome, Statement},
+    parcel::{Parcel, Set, permille},
     shared::Shared,
-    shelf::{Parcel, Set, permille},
     stop::Stop,
     team,
 };
@@ -25,7 +26,10 @@ use crate::{
     node::JoinError,
     spec::Run,
     system::{activity::Working, pool::Pool},
-    train::{schedule::Schedule, sequential::Sequential},
+    train::{
+        schedule::Schedule,
+        sequential::{Sequential, Watcher},
+    },
 };
 
 /// The progress of a run is stored and offered at the end of a chapter, but not more often than this.
@@ -67,12 +71,18 @@ fn perform(shared: &Shared, pool: &Pool, work: Work) -> Result<(), JoinError> {
         is_whole: true,
         asked: Instant::now(),
     };
-    let ended = match work {
+    let mut ended = match work {
         Work::Probe(_) => return training.probe().map(drop).or_else(Stop::into_failure),
         Work::Audit(_) => training.train(None, false),
         Work::Team(_) => training.with_team(None),
         Work::Train(_) => training.furthest().and_then(|start| training.train(start, true)),
     };
+    if matches!(ended, Err(Stop::WrongStart)) {
+        shared.shelf.set_latest(None);
+        shared.shelf.forget(number);
+        (training.origin, training.is_whole) = (Parcel::default(), true);
+        ended = training.train(None, true);
+    }
     // A file that has vanished also looks like a divergence.
     training.run.data.check().map_err(|error| JoinError::Input(error.to_string()))?;
 
@@ -83,6 +93,10 @@ fn perform(shared: &Shared, pool: &Pool, work: Work) -> Result<(), JoinError> {
             (set.parcel.digest(&training.plan), outcome)
         }
         Err(Stop::Diverged(diverged)) => (DIVERGED, Outcome::diverged(&diverged.to_string())),
+        Err(Stop::Faulty) => {
+            shared.ban_self();
+            return Ok(());
+        }
         Err(stop) => return stop.into_failure(),
     };
     if let Err(stop) = training.make_checkable() {
@@ -119,7 +133,7 @@ struct Training<'a> {
     asked: Instant,
 }
 
-impl Training<'_> {
+impl<'a> Training<'a> {
     fn sequential(&self) -> Result<Sequential, Stop> {
         let schedule = Schedule::new_in(&self.shared.env, &self.run, self.shared.options.threads);
         let schedule = schedule.map_err(|error| JoinError::Input(error.to_string()))?;
@@ -127,7 +141,12 @@ impl Training<'_> {
     }
 
     /// Trains a chapter, or the rest of it. Returns how the work goes on.
-    fn chapter(&mut self, sequential: &mut Sequential, chapter: u64) -> Result<Course, Stop> {
+    fn chapter(
+        &mut self,
+        sequential: &mut Sequential,
+        chapter: u64,
+        watcher: &mut (dyn Watcher + Send),
+    ) -> Result<Course, Stop> {
         let mut course = Course::GoOn;
         let Self { shared, pool, plan, asked, .. } = self;
         let mut proceed = |steps: &[u64]| {
@@ -138,14 +157,15 @@ impl Training<'_> {
             }
             course != Course::Yield
         };
-        let trained = pool.inside(|| sequential.chapter_while(chapter, *pool, &mut proceed));
+        let trained =
+            pool.inside(|| sequential.watched_chapter(chapter, *pool, &mut proceed, watcher));
         Ok(if trained.map_err(Stop::Diverged)?.is_some() { course } else { Course::Yield })
     }
 
     /// Trains the first chapter, and returns the digest of its checkpoints.
     fn probe(&mut self) -> Result<Hash, Stop> {
         let mut sequential = self.sequential()?;
-        let first = match self.chapter(&mut sequential, 0) {
+        let first = match self.chapter(&mut sequential, 0, &mut ()) {
             Ok(_) if sequential.step() != Some(self.plan.chapter_start(1)) => {
                 return Err(Stop::Yielded);
             }
@@ -190,30 +210,37 @@ impl Training<'_> {
     }
 
     /// Resumes from `start`, unless its first chapter is false or its bytes are no checkpoints.
-    fn resume(&mut self, start: Option<Set>) -> Result<Sequential, Stop> {
+    fn resume(&mut self, start: Option<Set>) -> Result<(Sequential, Checks<'a>), Stop> {
         let mut sequential = self.sequential()?;
-        let Some(mut start) = start else { return Ok(sequential) };
-        if start.parcel.is_foreign_to(self.shared.options.machine.id().key()) {
-            if self.shared.options.audit_percent == 0 {
-                // A machine signs only a first chapter that it has computed.
-                start.parcel.first = None;
-            } else if start.parcel.first != Some(self.probe()?) {
-                return Ok(sequential);
-            }
-        }
-
-        if sequential.resume(&start.checkpoints()) > 0 {
+        let mut starts = Vec::new();
+        if let Some(mut start) = start
+            && self.trusts(&mut start.parcel)?
+            && sequential.resume(&start.checkpoints()) > 0
+        {
+            starts = start.checkpoints();
             self.origin = start.parcel;
             self.is_whole = false;
         }
-        Ok(sequential)
+        let step = sequential.step().unwrap_or(0);
+        Ok((sequential, Checks::new(self.shared, &self.run, step, &self.origin, starts)))
+    }
+
+    fn trusts(&mut self, start: &mut Parcel) -> Result<bool, Stop> {
+        if !start.is_foreign_to(self.shared.options.machine.id().key()) {
+            return Ok(true);
+        } else if self.shared.options.audit_percent > 0 {
+            return Ok(start.first == Some(self.probe()?));
+        }
+        // A machine signs only a first chapter that it has computed.
+        start.first = None;
+        Ok(true)
     }
 
     /// Trains to the end. Progress that `is_shared` is stored, and offered to peers.
     fn train(&mut self, mut start: Option<Set>, is_shared: bool) -> Result<Set, Stop> {
         // A model needs no schedule, and its store may lack the tables that only a resumption needs.
         if let Some(set) = start.take_if(|it| it.parcel.step(&self.plan) == self.plan.steps) {
-            if self.shared.assemble(self.number, &set, Which::Tuned).is_ok() {
+            if set.assemble(&self.shared.env, &self.run.spec, Which::Tuned).is_ok() {
                 self.origin = Parcel { first: None, ..set.parcel.clone() };
                 self.origin.add_source(self.shared.options.machine.id().key());
                 self.is_whole = false;
@@ -222,44 +249,43 @@ impl Training<'_> {
             self.shared.shelf.forget(self.number);
         }
 
-        let mut sequential = self.resume(start)?;
+        let (mut sequential, mut checks) = self.resume(start)?;
         self.origin.add_source(self.shared.options.machine.id().key());
         self.shared.advance(permille(sequential.step().unwrap_or(0), self.plan.steps));
         let mut stored = Instant::now();
+        let mut took = Duration::ZERO;
         let mut latest = None;
+        let mut course = Course::GoOn;
         while let Some(from) = sequential.step() {
-            let course = self.chapter(&mut sequential, self.plan.chapter_of(from));
-            if from == 0 && matches!(course, Err(Stop::Diverged(_))) {
-                self.origin.first = Some(DIVERGED);
-            }
-            let course = course?;
-            let end = self.plan.chapter_end(from);
-            let is_chapter_done = sequential.step() == Some(end);
-            if is_chapter_done {
-                self.score_epochs(&sequential, end);
-            }
-
-            let is_first_or_last = from == 0 || end == self.plan.steps;
-            if course == Course::GoOn && !is_first_or_last && stored.elapsed() < STORE_INTERVAL {
+            let began = Instant::now();
+            // A team would have to reach back to check this machine's last chapter, so that is checked here first.
+            let ends_turn = course == Course::Share && self.shared.net().is_some();
+            let is_last = ends_turn || self.plan.chapter_end(from) == self.plan.steps;
+            let is_stored = stored.elapsed() + took >= STORE_INTERVAL;
+            checks.begin(&sequential, is_last, is_stored);
+            course = self.checked_chapter(&mut sequential, &mut checks, from)?;
+            took = began.elapsed();
+            let is_long = is_stored || stored.elapsed() >= STORE_INTERVAL;
+            if course != Course::Yield && from > 0 && !is_last && !is_long {
                 continue;
             }
 
-            let checkpoints = sequential.checkpoints();
-            if !checkpoints.is_empty() {
-                let mut set = Set::new(checkpoints, &self.origin);
-                if from == 0 && is_chapter_done {
-                    set.parcel.first = Some(set.parcel.digest(&self.plan));
-                    self.origin.first = set.parcel.first;
-                }
-                if sequential.step() == Some(self.plan.steps) {
+            // The next turn is better off with an older set that it can check cheaply.
+            let lacks_starts = |step| step < self.plan.steps && !checks.has_starts(step);
+            let keeps_latest = course == Course::Yield
+                && latest.is_some()
+                && sequential.step().is_some_and(lacks_starts);
+            if !keeps_latest && let Some(set) = self.set_of(&sequential, &checks, from) {
+                if set.parcel.lacks_seal(&self.plan) {
+                    return Err(Stop::WrongStart);
+                } else if sequential.step() == Some(self.plan.steps) {
                     return Ok(set);
                 }
                 latest = is_shared.then(|| Arc::new(set));
             }
-
             if let Some(set) = &latest {
                 // Most runs are short, and only their end is worth the disk.
-                if course != Course::GoOn || stored.elapsed() >= STORE_INTERVAL {
+                if course == Course::Yield || ends_turn || is_long {
                     self.shared.keep(self.number, set);
                 }
                 self.shared.offer(self.number, Arc::clone(set));
@@ -267,13 +293,57 @@ impl Training<'_> {
             stored = Instant::now();
             if course == Course::Yield {
                 break;
-            } else if course == Course::Share && self.shared.net().is_some() {
-                drop(sequential);
+            } else if ends_turn {
+                drop((sequential, checks));
                 self.shared.state().sweep.open_team();
                 return self.with_team(latest);
             }
         }
         Err(Stop::Yielded)
+    }
+
+    /// Trains the chapter that goes on at step `from`, scores it and does the check that is due.
+    fn checked_chapter(
+        &mut self,
+        sequential: &mut Sequential,
+        checks: &mut Checks<'_>,
+        from: u64,
+    ) -> Result<Course, Stop> {
+        let course = self.chapter(sequential, self.plan.chapter_of(from), checks);
+        if from == 0 && matches!(course, Err(Stop::Diverged(_))) {
+            self.origin.first = Some(DIVERGED);
+        }
+        let course = course?;
+        let end = self.plan.chapter_end(from);
+        if sequential.step() == Some(end) {
+            self.score_epochs(sequential, end);
+        }
+
+        let Self { shared, pool, .. } = *self;
+        let can_wait = end < self.plan.steps;
+        let proceed = || !(shared.is_closed() || (can_wait && shared.env.is_paused()));
+        match pool.inside(move || checks.end(sequential, pool, &proceed)) {
+            Ok(()) => Ok(course),
+            // The check stays open in the ledger. Only a model must not be stored that way.
+            Err(Stop::Yielded) if can_wait => Ok(Course::Yield),
+            Err(stop) => Err(stop),
+        }
+    }
+
+    /// The present checkpoints, after a chapter that went on at step `from`; `None` if the run cannot resume here.
+    fn set_of(&mut self, sequential: &Sequential, checks: &Checks<'_>, from: u64) -> Option<Set> {
+        let step = sequential.step().filter(|step| *step > 0)?;
+        let mut checkpoints = sequential.checkpoints();
+        if step < self.plan.steps {
+            checks.add_starts(&mut checkpoints, step);
+        }
+        self.origin.ledger = Some(checks.ledger());
+        let mut set = Set::new(checkpoints, &self.origin);
+        if from == 0 && step == self.plan.chapter_start(1) {
+            set.parcel.first = Some(set.parcel.digest(&self.plan));
+            self.origin.first = set.parcel.first;
+        }
+        Some(set)
     }
 
     fn score_epochs(&mut self, sequential: &Sequential, step: u64) {

@@ -2,7 +2,6 @@
 
 mod commands;
 mod compute_gate;
-mod fault;
 mod input_cache;
 mod loaded_shard;
 mod speed;
@@ -24,7 +23,6 @@ use super::error::NodeError;
 use crate::{env::Env, train::schedule::Schedule};
 pub(super) use commands::{BranchEnd, Command, Merged, Reply};
 pub(super) use compute_gate::ComputeGate;
-pub(super) use fault::InjectedFault;
 pub(super) use loaded_shard::hashed;
 pub(super) use speed::standard_speed;
 use worker::Worker;

@@ -19,16 +19,18 @@ use tokio::sync::mpsc;
 use super::{
     commands::{Blob, BranchEnd, Command, Merged, Reply},
     compute_gate::ComputeGate,
-    fault::InjectedFault,
     input_cache::{InputCache, StepInputs, UnreadableError},
     loaded_shard::{Loaded, State, hashed, is_last_use},
     speed::Speed,
 };
 use crate::{
     env::Env,
-    ff::{Activations, Fault, LayerInput, Shard, ShardState, StepReport, Workers, encode},
+    ff::{
+        Activations, EncodedActivations, Fault, LayerInput, Shard, ShardState, StepReport, Workers,
+        encode,
+    },
     spec::checkpoint::{self, Cell},
-    train::{schedule::Schedule, sequential::Sequential},
+    train::{fault::InjectedFault, schedule::Schedule, sequential::Sequential},
 };
 
 /// Replies are held back while this many steps are queued.
@@ -404,6 +406,23 @@ impl<'a> Worker<'a> {
         let labels = self.schedule.classes(step);
         let outputs = self.schedule.outputs(step);
         let spec = self.schedule.network();
+        if spec.reads_encoded(shard) {
+            let batches = Vec::from_iter(reads.inputs.iter().map(|bytes| &bytes[..]));
+            let input = EncodedActivations::open(
+                &batches,
+                spec,
+                Shard { layer: shard.layer - 1, index: 0 },
+            )?;
+            return Ok(state.learn_encoded(
+                spec,
+                shard,
+                &input,
+                &labels,
+                buffers,
+                self.gate.pool(),
+            ));
+        }
+
         self.gate.set_activity(Activity::Encoding);
         let input = self.cache.batches(spec, shard, reads)?;
         self.gate.set_activity(Activity::Training);

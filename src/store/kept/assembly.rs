@@ -5,8 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ffp2p_net::ReceiptKey;
-use ffp2p_proto::{Checkpoint, Hash, NodeId, ShardId, Span};
+use ffp2p_proto::{Checkpoint, NodeId, ShardId, Span};
 
 use super::{KeptError, choice::choose_run};
 use crate::{
@@ -14,11 +13,7 @@ use crate::{
     events::checks::{Checks, Sealing},
     model::{Model, ModelError, Which},
     spec::{Spec, checkpoint::NO_NODE},
-    store::{
-        Disk, StoreError,
-        ledger::{SealedModel, has_ledger, read_ledger},
-        quick_model, read_blob, run_folder,
-    },
+    store::{Disk, StoreError, quick_model, read_blob, seal::StoredSeal},
 };
 
 /// The requested run, or the only one, and its stores. `dir` is a store, or a folder of stores as written by
@@ -41,21 +36,6 @@ pub(crate) fn run_in_store(
 const MAX_TRIES: usize = 20;
 
 pub(crate) const UNSEALED: &str = "the run is trained, but not all its checks are done; the command that started it finishes them, and --now exports the model unchecked";
-
-/// The first seal in these stores that holds, unless a later verdict has discarded its work.
-pub(crate) fn stored_seal(spec: &Spec, stores: &[PathBuf]) -> Option<SealedModel> {
-    let id = spec.run_id().to_string();
-    let folders = Vec::from_iter(stores.iter().map(|store| run_folder(store, &id)));
-    let ledgers = Vec::from_iter(folders.iter().filter_map(|folder| read_ledger(folder).ok()?));
-    folders.iter().filter_map(|folder| SealedModel::read(folder)).find(
-        |SealedModel { seal, .. }| {
-            ledgers
-                .iter()
-                .all(|ledger| ledger.tally.discards.is_subset(&seal.ledger.tally.discards))
-                && seal.holds(&spec.run_plan(), &seal.ends, &ReceiptKey::default())
-        },
-    )
-}
 
 /// Assembles the final model, or with `now` the latest complete step. One replica of each shard is read.
 pub(crate) fn assemble(
@@ -95,8 +75,7 @@ fn assemble_once(
     which: Which,
 ) -> Result<(Model, Sealing), KeptError> {
     let plan = spec.run_plan();
-    let seal = stored_seal(spec, stores).map(|sealed| sealed.seal);
-    let sealed: &[Hash] = seal.as_ref().map_or(&[], |seal| &seal.ends);
+    let seal = StoredSeal::of(spec, stores);
     let mut is_pending = false;
     let mut copies = BTreeMap::<_, Vec<_>>::new();
     for store in stores {
@@ -104,14 +83,15 @@ fn assemble_once(
             Err(StoreError::InUse(_)) if now => (Disk::listed_while_in_use(store, spec), false),
             listed => (listed?, true),
         };
-        let needs_seal = has_ledger(&run_folder(store, &spec.run_id().to_string()));
         for (checkpoint, blobs) in listed {
-            let is_unsealed = needs_seal
-                && checkpoint.step == plan.steps
-                && (checkpoint.by != NO_NODE || !knows_makers)
-                && !sealed.contains(&checkpoint.blob.hash);
+            let is_admitted = if knows_makers {
+                seal.admits(&checkpoint)
+            } else {
+                seal.admits_blob(checkpoint.blob.hash)
+            };
+            let is_unsealed = checkpoint.step == plan.steps && !is_admitted;
             is_pending |= is_unsealed;
-            if is_unsealed && (seal.is_some() || !now) {
+            if is_unsealed && (seal.model().is_some() || !now) {
                 continue;
             }
             copies
@@ -156,8 +136,8 @@ fn assemble_once(
     let model = Model::assemble(env, spec, step, provenance, which, |shard| {
         blobs.remove(&shard).or_else(|| read_shard(shard, step))
     })?;
-    let sealing = match seal {
-        Some(seal) if step == plan.steps => Sealing::Sealed(Checks::of(&seal, &plan)),
+    let sealing = match seal.model() {
+        Some(sealed) if step == plan.steps => Sealing::Sealed(Checks::of(&sealed.seal, &plan)),
         _ if step < plan.steps || (is_pending && now) => Sealing::Pending,
         _ => Sealing::Absent,
     };

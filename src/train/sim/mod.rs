@@ -291,7 +291,7 @@ impl Simulation {
     /// The seconds by which the last score outlasts the simulated one, which is like the others and always shared.
     fn longer_last_score(&self, speeds: &[f64]) -> f64 {
         let network = &self.spec.network;
-        let all = speeds.iter().take(SCORE_PARTS as usize).sum::<f64>();
+        let all = speeds.iter().take(SCORE_PARTS.into()).sum::<f64>();
         let fastest = speeds.iter().copied().fold(0.0, f64::max);
         let speed = if shares_last_score(&self.spec, self.test_samples) { all } else { fastest };
         self.costs.last_scoring(network, self.test_samples) / speed

@@ -63,7 +63,7 @@ fn answer(output: Output, bytes: &mut Bytes<'_>) -> Option<Input> {
             *mean = bytes.blob();
         }
         Some(Input::FetchFailed { lied, .. }) => *lied = bytes.bit(),
-        Some(Input::Evaluated(score)) => *score = Score { epoch: score.epoch, ..bytes.score() },
+        Some(Input::Evaluated(score, _)) => *score = Score { epoch: score.epoch, ..bytes.score() },
         _ => {}
     }
     answer

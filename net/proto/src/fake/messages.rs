@@ -139,8 +139,13 @@ impl Bytes<'_> {
     fn receipt(&mut self) -> Receipt {
         let Change { shard, branch, by, from, blob, .. } = self.change();
         let claim = Claim { shard, branch, by, from, hash: blob.hash };
-        let comparison =
-            Comparison { claim, found: self.blob().hash, starts: 0, is_direct: self.bit() };
+        let comparison = Comparison {
+            claim,
+            found: self.blob().hash,
+            starts: 0,
+            is_direct: self.bit(),
+            is_contested: false,
+        };
         let outcomes =
             [Outcome::Equal, Outcome::Incomplete, Outcome::Different, Outcome::WrongAnswer];
         let mut receipt = Receipt {

@@ -29,9 +29,10 @@ pub(crate) fn undone(job: &Output, bad: Option<Hash>) -> Option<Input> {
             Input::Merged { shard, step, outcome: Merge::Refused(bad) }
         }
         Output::Fetch { blob, from } => Input::FetchFailed { hash: blob.hash, from, lied: false },
-        Output::Evaluate { epoch, .. } => {
-            Input::Evaluated(Score { epoch, samples: 0, softmax_correct: 0, other_correct: 0 })
-        }
+        Output::Evaluate { epoch, .. } => Input::Evaluated(
+            Score { epoch, samples: 0, softmax_correct: 0, other_correct: 0 },
+            Vec::new(),
+        ),
         _ => return None,
     })
 }
@@ -63,9 +64,10 @@ pub(crate) fn done(job: &Output) -> Option<Input> {
             Input::Checked { number, made: Some(made) }
         }
         Output::Fetch { blob, .. } => Input::Fetched { hash: blob.hash },
-        Output::Evaluate { epoch, .. } => {
-            Input::Evaluated(Score { epoch, samples: 10, softmax_correct: 7, other_correct: 8 })
-        }
+        Output::Evaluate { epoch, .. } => Input::Evaluated(
+            Score { epoch, samples: 10, softmax_correct: 7, other_correct: 8 },
+            Vec::new(),
+        ),
         _ => return None,
     })
 }

@@ -136,7 +136,7 @@ impl Known {
     /// This peer's piece of side work. The fit goes before a score, and a score before an audit.
     pub(crate) fn own_piece(&self) -> Option<Piece> {
         match self.own.scoring.evaluating {
-            Some(epoch) if !self.own.fit.is_computing => Some(Piece::Score(epoch)),
+            Some(piece) if !self.own.fit.is_computing => Some(piece),
             _ => self.fit_or_audit(),
         }
     }
@@ -218,7 +218,10 @@ mod tests {
         scene.hold([checkpoint(0, 10)]);
         scene.learn(A, [checkpoint(1, 10)]);
         scene.keep(&[run_of(0, 2, 13)]);
-        scene.known.publish_scoring(ScoringView { evaluating: Some(1), ..ScoringView::default() });
+        scene.known.publish_scoring(ScoringView {
+            evaluating: Some(Piece::Score(1)),
+            ..ScoringView::default()
+        });
         let said = scene.known.heartbeat(7);
         assert_eq!((said.seq, said.role, said.speed), (7, Role::Worker, SPEED));
         assert_eq!((said.leases, said.progress), (leases.to_vec(), vec![(ShardId(0), 13)]));

@@ -68,7 +68,7 @@ pub(crate) struct Known {
     uncovered: Vec<(Checkpoint, NodeId)>,
     scores: BTreeMap<u64, Score>,
     /// The parts of the last score; `None` if the shell scores whole epochs only.
-    score_parts: Option<BTreeMap<u64, Score>>,
+    score_parts: Option<BTreeMap<u8, crate::ScorePart>>,
     has_test_samples: bool,
     /// Steps done of each shard, as its owner last said.
     progress: BTreeMap<ShardId, u64>,

@@ -70,8 +70,8 @@ pub(crate) struct BatchesView {
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ScoringView {
-    /// The epoch that this peer scores, from the moment its turn comes.
-    pub(crate) evaluating: Option<u64>,
+    /// What this peer scores, from the moment its turn comes.
+    pub(crate) evaluating: Option<crate::Piece>,
     /// Whether the scorer has its checkpoints.
     pub(crate) under_way: bool,
     /// Whether the current score needs more than the pauses of the training.

@@ -11,7 +11,7 @@ use crate::outbox::Outbox;
 use crate::side_work::scores::total;
 use crate::{
     Checkpoint, Hash, MAX_CHECKPOINTS_PER_SHARD, MAX_SHARDS, NodeId, Notice, Output, SCORE_PARTS,
-    Score, ShardId,
+    Score, ScorePart, ShardId,
 };
 
 /// Needed tables of other peers to remember: one per layer, plus some in progress.
@@ -261,27 +261,25 @@ impl Known {
         self.has_test_samples && !self.scores.contains_key(&epoch)
     }
 
-    pub(crate) fn score_parts(&self) -> Option<&BTreeMap<u64, Score>> {
+    pub(crate) fn score_parts(&self) -> Option<&BTreeMap<u8, ScorePart>> {
         self.score_parts.as_ref()
     }
 
-    /// The first plausible score of an epoch, or of a part of the last one, wins.
-    pub(crate) fn learn_score(&mut self, score: Score, out: &mut Outbox) {
-        if score.samples == 0 || score.softmax_correct.max(score.other_correct) > score.samples {
-            return;
+    pub(crate) fn learn_score_part(&mut self, part: ScorePart, out: &mut Outbox) {
+        let Some(parts) = &mut self.score_parts else { return };
+        if part.number < SCORE_PARTS && is_plausible(part.score) {
+            parts.entry(part.number).or_insert(part);
         }
-        if let Some(part) = self.plan.score_part(score.epoch)
-            && let Some(parts) = &mut self.score_parts
-        {
-            parts.entry(part).or_insert(score);
-            if parts.len() as u64 == SCORE_PARTS {
-                let whole = total(self.plan.epochs(), parts.values());
-                self.learn_score(whole, out);
-            }
-            return;
+        if parts.len() == SCORE_PARTS.into() {
+            let whole = total(self.plan.epochs(), parts.values().map(|part| &part.score));
+            self.learn_score(whole, out);
         }
+    }
 
-        if (1..=self.plan.epochs()).contains(&score.epoch)
+    /// The first plausible score of an epoch wins.
+    pub(crate) fn learn_score(&mut self, score: Score, out: &mut Outbox) {
+        if is_plausible(score)
+            && (1..=self.plan.epochs()).contains(&score.epoch)
             && !self.scores.contains_key(&score.epoch)
         {
             self.scores.insert(score.epoch, score);
@@ -356,3 +354,7 @@ impl Known {
 #[cfg(test)]
 #[path = "tests/results.rs"]
 mod tests;
+
+fn is_plausible(score: Score) -> bool {
+    score.samples > 0 && score.softmax_correct.max(score.other_correct) <= score.samples
+}

@@ -14,7 +14,7 @@ use crate::{Hash, ShardId, Task};
 pub const MAX_SHARDS: usize = 64;
 
 /// The parts of the last score. Two, three, four and six peers get equal shares.
-pub const SCORE_PARTS: u64 = 12;
+pub const SCORE_PARTS: u8 = 12;
 
 /// The rule that assigns cells to peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -340,12 +340,6 @@ impl RunPlan {
     pub fn epoch_end(&self, epoch: u64) -> u64 {
         let steps = epoch.saturating_mul(self.epoch_steps).min(self.steps);
         steps.div_ceil(self.chapter_steps).saturating_mul(self.chapter_steps).min(self.steps)
-    }
-
-    /// The part of the last score that `epoch` stands for, from 0; `None` for an ordinary epoch.
-    /// See [`State::share_last_score`](crate::State::share_last_score).
-    pub fn score_part(&self, epoch: u64) -> Option<u64> {
-        epoch.checked_sub(self.epochs().saturating_add(1)).filter(|part| *part < SCORE_PARTS)
     }
 
     /// The epochs that are over in every shard exactly at `step`: at most two, because a chapter is

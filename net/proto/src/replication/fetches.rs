@@ -257,7 +257,9 @@ fn wanted_checkpoints(known: &Known, shortages: &Shortages) -> Vec<Cell> {
 
 /// The checkpoints of the epoch that this peer is about to score.
 fn to_score(known: &Known) -> Vec<Cell> {
-    let ScoringView { evaluating: Some(epoch), under_way: false, .. } = known.own().scoring else {
+    let ScoringView { evaluating: Some(crate::Piece::Score(epoch)), under_way: false, .. } =
+        known.own().scoring
+    else {
         return Vec::new();
     };
     let end = known.plan().epoch_end(epoch);

@@ -102,6 +102,8 @@ impl Work {
         let starts = hashes.fold(0, parents_digest);
         let mut results = made.results.clone();
         results.sort_by_key(|(shard, branch, _)| (branch.is_none(), *shard, *branch));
+        let is_contested =
+            |claim: Claim| known.ledger().computations(claim.by, self.scope.chapter, claim) > 1;
         let mut difference = None;
         let mut decision = None;
         for (shard, branch, found) in results {
@@ -109,7 +111,8 @@ impl Work {
                 && (first.claim.shard, first.claim.branch) == (shard, branch)
             {
                 let is_direct = first.is_direct && first.starts == starts;
-                decision = Some(Comparison { found, starts, is_direct, ..first });
+                let is_contested = is_contested(first.claim);
+                decision = Some(Comparison { found, starts, is_direct, is_contested, ..first });
             }
 
             let claims = known.claims().of(self.scope.chapter, branch, shard);
@@ -123,7 +126,14 @@ impl Work {
                     is_direct || at == 0 || self.scope.since == 0
                 };
                 if counts {
-                    difference.get_or_insert(Comparison { claim, found, starts, is_direct });
+                    let is_contested = is_contested(claim);
+                    difference.get_or_insert(Comparison {
+                        claim,
+                        found,
+                        starts,
+                        is_direct,
+                        is_contested,
+                    });
                 }
             }
         }

@@ -13,6 +13,7 @@ mod judgement;
 pub(crate) mod ledger;
 mod open_checks;
 pub(crate) mod receipt;
+pub(crate) mod solo;
 pub(crate) mod sync;
 pub(crate) mod tally;
 #[cfg(test)]
@@ -38,6 +39,11 @@ pub struct Seal {
 }
 
 impl Seal {
+    /// The seal of a run that is not federated.
+    pub fn new(ends: Vec<Hash>, ledger: Page) -> Self {
+        Self { ends, ledger, departed: Vec::new() }
+    }
+
     /// Whether its signed receipts suffice for the model of these final checkpoints.
     pub fn holds(&self, plan: &RunPlan, ends: &[Hash], signer: &dyn Signer) -> bool {
         let mut ledger = Ledger::new(plan.clone());

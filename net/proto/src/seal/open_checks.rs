@@ -89,7 +89,8 @@ impl Ledger {
     /// the run's very end, where the last results are checked anyway.
     pub(crate) fn is_drawn(&self, chapter: u64) -> bool {
         let percent = self.tally().percent(chapter);
-        let is_inherited = self.plan.chapter_start(chapter) < self.tally().inherited;
+        let is_inherited = self.plan.chapter_start(chapter) < self.tally().inherited
+            && self.tally().accounts.iter().all(|account| chapter < account.first.chapter);
         let is_at_end = self.plan.chapters() - chapter <= self.plan.layers.len() as u64;
         if percent == 0 || is_inherited || is_at_end {
             return percent == ALL;
@@ -121,7 +122,7 @@ impl Ledger {
     }
 
     /// What is left to check of a sampled chapter. Branches go to different machines, unless the merge is checked too.
-    fn open_parts(&self, chapter: u64) -> Vec<Scope> {
+    pub(super) fn open_parts(&self, chapter: u64) -> Vec<Scope> {
         if !self.is_drawn(chapter) {
             return Vec::new();
         }

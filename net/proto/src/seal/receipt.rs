@@ -36,7 +36,7 @@ pub struct Scope {
 
 impl Scope {
     /// All work of one chapter.
-    pub(crate) fn whole(chapter: u64) -> Self {
+    pub fn whole(chapter: u64) -> Self {
         Self { chapter, since: chapter, depth: Depth::AllLayers, branch: None }
     }
 
@@ -73,7 +73,7 @@ impl Scope {
     }
 
     /// The checkpoints and tables that it begins with, by shard and step.
-    pub(crate) fn starts(self, plan: &RunPlan) -> Vec<(ShardId, u64)> {
+    pub fn starts(self, plan: &RunPlan) -> Vec<(ShardId, u64)> {
         let step = plan.chapter_start(self.since);
         if step == 0 || self.depth == Depth::KnownAnswer {
             return Vec::new();
@@ -131,6 +131,8 @@ pub struct Comparison {
     pub starts: u64,
     /// Whether the check had the maker's inputs, so that a difference is the fault of one of the two.
     pub is_direct: bool,
+    /// Whether the maker had repeated its result by then.
+    pub is_contested: bool,
 }
 
 impl Comparison {
@@ -196,9 +198,10 @@ impl Receipt {
         let mut numbers = vec![self.number.into(), chapter, since, number_of(branch), self.basis];
         numbers.extend([depth as u64, self.outcome as u64, self.own_work as u64]);
         let mut hashes = vec![run.0, self.checker.0];
-        if let Some(Comparison { claim, found, starts, is_direct }) = self.comparison {
+        if let Some(Comparison { claim, found, starts, is_direct, is_contested }) = self.comparison
+        {
             numbers.extend([claim.shard.0.into(), number_of(claim.branch), claim.from]);
-            numbers.extend([starts, is_direct.into()]);
+            numbers.extend([starts, is_direct.into(), is_contested.into()]);
             hashes.extend([claim.by.0, claim.hash.0, found.0]);
         }
 

@@ -5,7 +5,7 @@ use super::ledger::Ledger;
 use crate::testing::{A, B, C, ME, blob, by_chapter, chain, merged, receipt, signed};
 use crate::{
     Claim, Comparison, Depth, NodeId, Outcome, OwnWork, Receipt, RunPlan, Scope, Seal, ShardId,
-    Unkeyed,
+    SoloLedger, Unkeyed,
 };
 
 fn plan() -> RunPlan {
@@ -36,7 +36,8 @@ fn add(ledger: &mut Ledger, receipt: Receipt) {
 /// `checker` gets this result for B's chapter 60, of which B has said "right".
 fn vote(checker: NodeId, found: &str, is_direct: bool) -> Receipt {
     let claim = Claim { shard: ShardId(0), branch: None, by: B, from: 1, hash: blob("right").hash };
-    let comparison = Comparison { claim, found: blob(found).hash, starts: 0, is_direct };
+    let comparison =
+        Comparison { claim, found: blob(found).hash, starts: 0, is_direct, is_contested: false };
     let outcome = if comparison.differs() { Outcome::Different } else { Outcome::Equal };
     Receipt { outcome, comparison: Some(comparison), ..receipt(checker, first_layer(60)) }
 }
@@ -166,6 +167,58 @@ fn a_result_from_other_inputs_is_done_again_and_nobody_is_named() {
     assert_ne!(tally.basis(60), 0);
     let last = tally.account(B).map(|account| (account.last.since, account.last.chapter));
     assert_eq!(last, Some((40, 59)), "its last result that stays is unknown");
+}
+
+#[test]
+fn one_machine_cannot_convict_a_maker_that_insists() {
+    for (second, is_contested, faulty) in [(A, true, None), (C, true, Some(B)), (A, false, Some(B))]
+    {
+        let mut ledger = trained(plan());
+        for basis in [0, 1] {
+            for (checker, is_contested) in [(A, false), (second, is_contested)] {
+                let dissent = vote(checker, "wrong", false);
+                let comparison = dissent.comparison.map(|it| Comparison { is_contested, ..it });
+                add(&mut ledger, Receipt { basis, comparison, ..dissent });
+            }
+        }
+        assert_eq!(ledger.faulty().first().copied(), faulty);
+    }
+}
+
+#[test]
+fn a_store_without_a_ledger_waives_no_sample_of_the_room() {
+    let mut ledger = trained(plan());
+    ledger.raise(5, 0);
+    ledger.inherit(ShardId(0), 900);
+    assert!((0..20).any(|chapter| ledger.is_drawn(chapter)));
+}
+
+#[test]
+fn machines_that_take_turns_check_their_ends_and_the_one_before() {
+    let plan = merged(chain(2, 1_000, 10), 2);
+    let ends = vec![blob("end").hash];
+    let mut page = None;
+    let mut checks = Vec::new();
+    for (me, chapters) in [(A, 0..30), (B, 30..60), (B, 60..100)] {
+        let step = plan.chapter_start(chapters.start);
+        let mut ledger = SoloLedger::new(plan.clone(), me, page, step, 2, &Unkeyed);
+        for chapter in chapters {
+            let scope = ledger.due(chapter, chapter == 99);
+            ledger.trained(plan.chapter_start(chapter + 1));
+            assert!(!Seal::new(ends.clone(), ledger.page()).holds(&plan, &ends, &Unkeyed));
+            if let Some(scope) = scope {
+                ledger.passed(scope, &Unkeyed);
+                checks.push((scope.since, scope.chapter));
+            }
+        }
+        page = Some(ledger.page());
+    }
+    assert!(
+        [(0, 0), (29, 30), (59, 60), (99, 99)].iter().all(|it| checks.contains(it)),
+        "{checks:?}"
+    );
+    assert_eq!(checks.len(), 6, "with two samples: {checks:?}");
+    assert!(Seal::new(ends.clone(), page.unwrap()).holds(&plan, &ends, &Unkeyed));
 }
 
 #[test]

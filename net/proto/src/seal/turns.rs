@@ -75,6 +75,13 @@ pub(super) fn candidates(known: &Known) -> Vec<Candidate> {
 
 /// Whether a duty should be done now. A latest result waits until it is likely to be the last.
 pub(super) fn is_due(duty: &Duty, known: &Known) -> bool {
+    // The machine that has found a difference would only find it again, before another could decide.
+    let is_dispute = |duty: &Duty| matches!(duty.reason, Reason::Dispute(_));
+    let mut disputes = known.ledger().duties().iter().take_while(|it| is_dispute(it));
+    if !is_dispute(duty) && disputes.any(|it| it.scope.includes(duty.scope)) {
+        return false;
+    }
+
     let Reason::Last(maker) = duty.reason else { return true };
     let plan = known.plan();
     let tally = known.ledger().tally();
@@ -149,8 +156,10 @@ fn fitness(duty: &Duty, id: NodeId, is_slow: bool, known: &Known) -> Fitness {
         return match ledger.computations(id, duty.scope.chapter, comparison.claim) {
             0 if is_slow => Fitness::Trainer,
             0 => Fitness::Spare,
-            count if count < MAX_COMPUTATIONS => Fitness::Involved,
-            _ => Fitness::Spent,
+            MAX_COMPUTATIONS.. => Fitness::Spent,
+            // Its maker may contradict itself, which says more than a repeated dissent.
+            _ if id == comparison.claim.by => Fitness::Involved,
+            _ => Fitness::Slow,
         };
     }
 

@@ -59,11 +59,15 @@ impl Verdicts {
         let name = [&claim.hash.0[..], &claim.by.0, &basis.to_le_bytes()].concat();
         let digest = Hash::of(&name).head();
         let mut discards = Vec::new();
-        for Vote { scope, comparison, .. } in votes.iter() {
-            let backing = votes.iter().filter(|other| other.comparison.found == comparison.found);
-            if comparison.differs() && !comparison.is_direct && backing.count() > 1 {
+        for Vote { machine, scope, comparison, .. } in votes.iter() {
+            let mut backing =
+                votes.iter().filter(|other| other.comparison.found == comparison.found);
+            if comparison.differs() && !comparison.is_direct && backing.clone().count() > 1 {
                 discards.push(Discard { chapter: scope.since, cause: Cause::Result(digest) });
-                if scope.since == scope.chapter {
+                // One machine's word counts only against a maker that has let its turn pass.
+                let counts = backing.clone().all(|it| !it.comparison.is_contested)
+                    || backing.any(|it| it.machine != *machine || it.checker == claim.by);
+                if scope.since == scope.chapter && counts {
                     self.excused.insert((claim.by, digest));
                 }
             }

@@ -193,7 +193,7 @@ mod tests {
         let mut scene = owners(0, 2);
         scene.hear(B, Heartbeat { side_work: crate::testing::scoring(1), ..heartbeat() });
         assert_eq!(order(&scene, 1), (1, Some(B)));
-        let scoring = ScoringView { evaluating: Some(2), ..ScoringView::default() };
+        let scoring = ScoringView { evaluating: Some(Piece::Score(2)), ..ScoringView::default() };
         scene.known.publish_scoring(scoring);
         scene.hear(B, heartbeat());
         assert!(matches!(order(&scene, 1).1, Some(A | B)), "this peer scores the second");

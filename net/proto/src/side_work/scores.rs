@@ -1,7 +1,6 @@
 //! Scores each epoch on one peer.
 //!
-//! The last score is cut into parts, so that peers share the work for which the user waits. Part `n` travels as the score
-//! of epoch `epochs + 1 + n`, which peers without parts ignore.
+//! The last score is cut into parts, so that peers share the work for which the user waits.
 //!
 //! Rule: nobody waits for another peer's part. Each takes parts that nobody has claimed, and then repeats the claimed ones.
 
@@ -13,12 +12,12 @@ use crate::known::Known;
 use crate::known::own::ScoringView;
 use crate::message::Piece;
 use crate::outbox::{Outbox, Signal};
-use crate::{Checkpoint, Hash, Message, Output, SCORE_PARTS, Score, Time, turn};
+use crate::{Checkpoint, Hash, Message, Output, SCORE_PARTS, Score, ScorePart, Time, turn};
 
 #[derive(Debug, Default)]
 pub(crate) struct Scorer {
-    /// The epoch this peer is to score, from the moment its turn comes.
-    evaluating: Option<u64>,
+    /// What this peer is to score, from the moment its turn comes.
+    evaluating: Option<Piece>,
     /// When this peer's turn to score came.
     claimed: Time,
     /// The checkpoints being scored, which are held.
@@ -54,10 +53,10 @@ impl Scorer {
         }
 
         if self.evaluating.is_none() {
-            self.evaluating = self.due_epoch(known);
+            self.evaluating = self.due(known);
             self.claimed = known.now();
         }
-        let Some(epoch) = self.evaluating else { return };
+        let Some(Piece::Score(epoch)) = self.evaluating else { return };
         if known.scores().contains_key(&epoch) {
             self.evaluating = None;
             return;
@@ -68,7 +67,7 @@ impl Scorer {
 
         let end = known.plan().epoch_end(epoch);
         if let Some(held) = known.held_at(end) {
-            self.start(epoch, &held, known, out);
+            self.start(epoch, None, &held, known, out);
         } else if !known.has_model_at(end) {
             self.evaluating = None;
         }
@@ -91,7 +90,14 @@ impl Scorer {
         true
     }
 
-    fn start(&mut self, epoch: u64, held: &[Checkpoint], known: &Known, out: &mut Outbox) {
+    fn start(
+        &mut self,
+        epoch: u64,
+        part: Option<u8>,
+        held: &[Checkpoint],
+        known: &Known,
+        out: &mut Outbox,
+    ) {
         let checkpoints: Vec<Hash> = held.iter().map(|held| held.blob.hash).collect();
         out.hold_all(checkpoints.iter().copied());
         self.under_way = Some(checkpoints.clone());
@@ -99,7 +105,7 @@ impl Scorer {
         self.time_share.update(self.view(known).is_behind(), known);
         self.is_hurried = false;
         self.is_void = false;
-        out.push(Output::Evaluate { epoch, checkpoints });
+        out.push(Output::Evaluate { epoch, part, checkpoints });
     }
 
     /// Starts a part of the last score, unless an earlier epoch is due. Every peer fetches the last checkpoints.
@@ -107,15 +113,18 @@ impl Scorer {
         let last = known.plan().epochs();
         let is_due = self.scorable.unleased(known).any(|piece| piece == Piece::Score(last))
             && !self.unscored.contains(&last)
-            && self.evaluating.or_else(|| self.due_epoch(known)).is_none_or(|epoch| epoch == last);
+            && self
+                .evaluating
+                .or_else(|| self.due(known))
+                .is_none_or(|it| it == Piece::Score(last));
         if !is_due {
             return false;
         }
         let Some(part) = next_part(known) else { return false };
         let Some(held) = known.held_at(known.plan().steps) else { return false };
 
-        self.evaluating = Some(part);
-        self.start(part, &held, known, out);
+        self.evaluating = Some(Piece::ScorePart(part));
+        self.start(last, Some(part), &held, known, out);
         out.heartbeat(Vec::new());
         true
     }
@@ -136,32 +145,44 @@ impl Scorer {
     }
 
     /// The first epoch that it is this peer's turn to score.
-    fn due_epoch(&self, known: &Known) -> Option<u64> {
-        self.scorable.due(known).map(Piece::number).find(|epoch| !self.unscored.contains(epoch))
+    fn due(&self, known: &Known) -> Option<Piece> {
+        self.scorable.due(known).find(|piece| !self.unscored.contains(&piece.number()))
     }
 
     /// The number of scorable epochs that nobody is scoring.
     fn waiting(&self, known: &Known) -> usize {
         let mine = if self.under_way.is_some() { self.evaluating } else { None };
-        self.scorable.unleased(known).filter(|piece| mine != Some(piece.number())).count()
+        self.scorable.unleased(known).filter(|piece| mine != Some(*piece)).count()
     }
 
     /// The scorer has answered; without samples when it could not do it.
-    pub(crate) fn scored(&mut self, score: Score, known: &Known, out: &mut Outbox) {
+    pub(crate) fn scored(
+        &mut self,
+        score: Score,
+        details: Vec<u8>,
+        known: &Known,
+        out: &mut Outbox,
+    ) {
         out.release_all(self.under_way.take().unwrap_or_default());
-        self.evaluating = None;
+        let piece = self.evaluating.take();
         if std::mem::take(&mut self.is_void) {
             return;
         }
         if score.samples == 0 {
             // An epoch with a lost checkpoint is tried again later.
             if known.held_at(known.plan().epoch_end(score.epoch)).is_some() {
-                self.unscored.insert(score.epoch.min(known.plan().epochs()));
+                self.unscored.insert(score.epoch);
             }
             return;
         }
-        out.signal(Signal::Scored(score));
-        out.broadcast(Message::Score(score));
+        if let Some(Piece::ScorePart(number)) = piece {
+            let part = ScorePart { number, score, details };
+            out.signal(Signal::ScoredPart(part.clone()));
+            out.broadcast(Message::ScorePart(part));
+        } else {
+            out.signal(Signal::Scored(score));
+            out.broadcast(Message::Score(score));
+        }
     }
 
     /// Voids the current score after a discard, because it may be false.
@@ -189,27 +210,26 @@ impl Scorer {
     }
 }
 
-/// The part that this peer scores next, as an epoch; `None` if it scores whole epochs only.
-pub(super) fn next_part(known: &Known) -> Option<u64> {
+/// The part that this peer scores next; `None` if it scores whole epochs only.
+pub(super) fn next_part(known: &Known) -> Option<u8> {
     let done = known.score_parts()?;
-    let last = known.plan().epochs();
     let peers = known.workers().count() as u64 + 1;
     if peers == 1 && done.is_empty() {
         return None;
     }
 
     let missing = (0..SCORE_PARTS).filter(|part| !done.contains_key(part));
-    let missing = missing.map(|part| last + 1 + part);
-    let claimed_speed = |epoch: &u64| {
-        let claimants = known.workers().filter(|(_, worker)| worker.works_on(Piece::Score(*epoch)));
+    let claimed_speed = |part: &u8| {
+        let claimants =
+            known.workers().filter(|(_, worker)| worker.works_on(Piece::ScorePart(*part)));
         claimants.map(|(_, worker)| worker.speed).max()
     };
-    let free: Vec<u64> = missing.clone().filter(|epoch| claimed_speed(epoch).is_none()).collect();
+    let free: Vec<u8> = missing.clone().filter(|part| claimed_speed(part).is_none()).collect();
 
     // Unlike speeds, keys give all peers the same order.
     let place = turn::place(known.me(), known.workers().map(|(id, _)| id));
     // Equal peers choose at the same moment, before they hear of each other's choice, so each has a fixed share.
-    let own = free.iter().find(|epoch| (*epoch - last - 1) * peers / SCORE_PARTS == place);
+    let own = free.iter().find(|part| u64::from(**part) * peers / u64::from(SCORE_PARTS) == place);
     let spare = free.get((place * free.len() as u64 / peers) as usize);
     own.or(spare).copied().or_else(|| missing.min_by_key(claimed_speed))
 }
@@ -262,7 +282,7 @@ mod tests {
         scoring.settle(&scene.known, &mut scene.out);
         scene.known.publish_scoring(scoring.view(&scene.known));
         scene.outputs().into_iter().find_map(|output| {
-            let Output::Evaluate { epoch, checkpoints } = output else { return None };
+            let Output::Evaluate { epoch, checkpoints, .. } = output else { return None };
             assert_eq!(checkpoints, model(epoch).map(|checkpoint| checkpoint.blob.hash));
             Some(epoch)
         })
@@ -276,13 +296,17 @@ mod tests {
         assert_eq!(scoring.view(&scene.known).evaluating, None, "it is not over yet");
         scene.learn(A, [model(1)[1]]);
         assert_eq!(asked(&mut scene, &mut scoring), None);
-        assert_eq!(scoring.view(&scene.known).evaluating, Some(1), "it fetches the rest");
+        assert_eq!(
+            scoring.view(&scene.known).evaluating,
+            Some(Piece::Score(1)),
+            "it fetches the rest"
+        );
         scene.hold([model(1)[1]]);
         assert_eq!(asked(&mut scene, &mut scoring), Some(1));
         assert!(scoring.view(&scene.known).under_way);
         scene.known.drop_checkpoint(model(1)[0].shard, 10, &mut scene.out);
         assert!(scene.out.holds(model(1)[0].blob.hash));
-        scoring.scored(score(1), &scene.known, &mut scene.out);
+        scoring.scored(score(1), Vec::new(), &scene.known, &mut scene.out);
         let (outputs, signals) = scene.drain();
         assert_eq!(signals, [Signal::Scored(score(1))]);
         let told = Output::Broadcast(Message::Score(score(1)));
@@ -357,7 +381,7 @@ mod tests {
         assert_eq!(scoring.view(&scene.known).evaluating, None);
         scene.learn(A, model(2));
         asked(&mut scene, &mut scoring);
-        assert_eq!(scoring.view(&scene.known).evaluating, Some(2));
+        assert_eq!(scoring.view(&scene.known).evaluating, Some(Piece::Score(2)));
         scene.known.forget_peer(A);
         asked(&mut scene, &mut scoring);
         assert_eq!(scoring.view(&scene.known).evaluating, None);
@@ -373,10 +397,10 @@ mod tests {
         let (mut scene, mut scoring) = scene();
         scene.hold([model(1), model(2)].concat());
         assert_eq!(asked(&mut scene, &mut scoring), Some(1));
-        scoring.scored(not_done(1), &scene.known, &mut scene.out);
+        scoring.scored(not_done(1), Vec::new(), &scene.known, &mut scene.out);
         assert_eq!(scene.signals(), [], "there is no score");
         assert_eq!(asked(&mut scene, &mut scoring), Some(2), "the others are");
-        scoring.scored(score(2), &scene.known, &mut scene.out);
+        scoring.scored(score(2), Vec::new(), &scene.known, &mut scene.out);
         scene.known.learn_score(score(2), &mut scene.out);
         assert_eq!(asked(&mut scene, &mut scoring), None);
     }
@@ -390,7 +414,7 @@ mod tests {
         let steps = scene.known.lost(lost.blob.hash, &mut scene.out);
         scoring.lost(lost.blob.hash, &steps, &scene.known, &mut scene.out);
         assert_eq!(scene.outputs(), [Output::Drop(lost.blob.hash)], "no reason is left");
-        scoring.scored(not_done(1), &scene.known, &mut scene.out);
+        scoring.scored(not_done(1), Vec::new(), &scene.known, &mut scene.out);
         assert!(scene.out.holds(model(1)[0].blob.hash));
         scene.hold([lost]);
         assert_eq!(asked(&mut scene, &mut scoring), Some(1));
@@ -401,7 +425,7 @@ mod tests {
         let (mut scene, mut scoring) = scene();
         scene.hold(model(1));
         asked(&mut scene, &mut scoring);
-        scoring.scored(not_done(1), &scene.known, &mut scene.out);
+        scoring.scored(not_done(1), Vec::new(), &scene.known, &mut scene.out);
         scoring.lost(model(2)[0].blob.hash, &[20], &scene.known, &mut scene.out);
         assert_eq!(asked(&mut scene, &mut scoring), None);
         scoring.lost(model(1)[0].blob.hash, &[10], &scene.known, &mut scene.out);
@@ -426,7 +450,7 @@ mod tests {
         scene.hold(model(4));
         assert!(hurries(&mut scene, &mut scoring));
         assert!(!hurries(&mut scene, &mut scoring));
-        scoring.scored(score(1), &scene.known, &mut scene.out);
+        scoring.scored(score(1), Vec::new(), &scene.known, &mut scene.out);
         scene.known.learn_score(score(1), &mut scene.out);
         scene.hear(A, slow());
         assert_eq!(asked(&mut scene, &mut scoring), Some(2));
@@ -437,24 +461,21 @@ mod tests {
     fn a_peer_does_the_free_parts_and_then_that_of_the_slowest_claimant() {
         let mut scene = Scene::with(Role::Worker, chain(2, 40, 10), Config::default());
         let last = scene.known.plan().epochs();
+        let claim = |part| crate::SideWork { piece: Some(Piece::ScorePart(part)), is_long: false };
         scene.known.share_last_score();
         assert_eq!(next_part(&scene.known), None, "alone");
-        scene.meet(
-            A,
-            Heartbeat { side_work: crate::testing::scoring(last + 1), speed: 9, ..heartbeat() },
-        );
-        scene.meet(
-            B,
-            Heartbeat { side_work: crate::testing::scoring(last + 6), speed: 2, ..heartbeat() },
-        );
+        scene.meet(A, Heartbeat { side_work: claim(0), speed: 9, ..heartbeat() });
+        scene.meet(B, Heartbeat { side_work: claim(5), speed: 2, ..heartbeat() });
         let mut order = Vec::new();
         scene.out.drain();
-        while let Some(epoch) = next_part(&scene.known) {
+        while let Some(number) = next_part(&scene.known) {
             assert!(scene.known.scores().is_empty());
-            order.push(scene.known.plan().score_part(epoch).unwrap());
-            scene.known.learn_score(Score { samples: 0, ..score(epoch) }, &mut scene.out);
-            scene.known.learn_score(score(epoch), &mut scene.out);
-            scene.known.learn_score(Score { samples: 99, ..score(epoch) }, &mut scene.out);
+            order.push(number);
+            for samples in [0, 10, 99] {
+                let score = Score { samples, ..score(last) };
+                let part = ScorePart { number, score, details: Vec::new() };
+                scene.known.learn_score_part(part, &mut scene.out);
+            }
         }
         assert_eq!(order[10..], [5, 0]);
         let all = Score { epoch: last, samples: 120, softmax_correct: 84, other_correct: 96 };

@@ -116,7 +116,7 @@ fn encoded_size(message: &Message) -> u64 {
         Message::Checkpoints(list) => 2 + list.len() * CHECKPOINT,
         Message::Changes(list) => 2 + list.len() * CHANGE,
         Message::Merged { .. } => 1 + CHECKPOINT + CHANGE,
-        Message::Score(_) => 1 + SCORE,
+        Message::Score(_) | Message::ScorePart(_) => 1 + SCORE,
         Message::Goodbye | Message::Alive | Message::Posted => 1,
         Message::Request { shards, .. } => 12 + shards.len(),
         Message::Announce { batches, .. } => 3 + batches.len() * BATCH,

@@ -57,7 +57,7 @@ impl State {
                 self.checker.checked(number, made.as_ref(), known, out)
             }
             Input::Assembled => self.completion.assembled(),
-            Input::Evaluated(score) => self.scoring.scored(score, known, out),
+            Input::Evaluated(score, details) => self.scoring.scored(score, details, known, out),
             Input::Speed(speed) => {
                 if known.set_speed(speed) {
                     self.timers.beat_now(known.now());
@@ -131,6 +131,7 @@ impl State {
             Signal::Checked(receipt) => self.on_checked(receipt),
             Signal::Uncovered(holder) => self.ledger_sync.ask(holder, known, out),
             Signal::Scored(score) => known.learn_score(score, out),
+            Signal::ScoredPart(part) => known.learn_score_part(part, out),
             Signal::Complete => known.complete(),
             Signal::Sealed => known.seal_model(),
         }
@@ -163,10 +164,7 @@ impl State {
             return;
         }
 
-        let has_results = matches!(
-            message,
-            Message::Checkpoints(_) | Message::Changes(_) | Message::Merged { .. }
-        );
+        let has_results = message.has_results();
         if has_results {
             known.note_announcement(from);
         }
@@ -189,8 +187,10 @@ impl State {
                 known.learn_from(checkpoint, from, out);
                 known.learn_change(mean, from, out);
             }
-            Message::Score(_) | Message::Request { .. } if known.is_forked(from) => {}
+            Message::Score(_) | Message::ScorePart(_) | Message::Request { .. }
+                if known.is_forked(from) => {}
             Message::Score(score) => known.learn_score(score, out),
+            Message::ScorePart(part) => known.learn_score_part(part, out),
             Message::Goodbye => {
                 if let Some(role) = known.depart(from) {
                     self.on_gone(from, role, true);

@@ -351,10 +351,14 @@ impl State {
         self.known.disable_merging();
     }
 
-    /// From now on [`Output::Evaluate`] may ask for a part of the last score
-    /// ([`RunPlan::score_part`]). All peers must have the same test samples.
+    /// From now on [`Output::Evaluate`] may ask for a part of the last score. All peers must have the same test samples.
     pub fn share_last_score(&mut self) {
         self.known.share_last_score();
+    }
+
+    /// The parts of the last score that have arrived.
+    pub fn score_parts(&self) -> impl Iterator<Item = &crate::ScorePart> {
+        self.known.score_parts().into_iter().flat_map(|parts| parts.values())
     }
 
     /// For a peer without test samples: it scores no epoch, and waits for no score.

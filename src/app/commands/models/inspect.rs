@@ -22,10 +22,7 @@ use crate::{
     ff::Target,
     model::{Model, Trainers, report::weights::WeightTiles, trainers},
     spec::{Setting, Spec, has_listed_samples, name_of, typed_settings},
-    store::{
-        Disk,
-        kept::{assembly::stored_seal, catalogue::Catalogue},
-    },
+    store::{Disk, kept::catalogue::Catalogue, seal::StoredSeal},
     text::{megabytes, shown, shown_path, thousands},
 };
 
@@ -71,7 +68,8 @@ fn seal_of(model: &Model) -> Option<Checks> {
     let entries = index.runs().filter(|entry| entry.run == run);
     let mut stores = Disk::stores(&state.folder_of(&run.to_string()));
     stores.extend(entries.flat_map(|entry| entry.stores(&state)));
-    let sealed = stored_seal(&model.spec, &stores).filter(|it| it.model == model.hash())?;
+    let stored = StoredSeal::of(&model.spec, &stores);
+    let sealed = stored.model().filter(|it| it.model == model.hash())?;
     Some(Checks::of(&sealed.seal, &model.spec.run_plan()))
 }
 

@@ -11,7 +11,7 @@ use crate::requests::MachineKey;
 /// Claims that are kept for one run, besides this machine's own.
 pub const MAX_CLAIMS: usize = 4;
 
-/// Machines in each list. Once so many are banned, only the claims of probed machines count.
+/// Machines in each list. Once so many are banned, only this machine's claims count.
 const MAX_MACHINES: usize = 1024;
 
 /// A machine's signed word on how a run has ended.
@@ -41,24 +41,18 @@ struct RunClaims {
     own_scores: Option<(Hash, Hash)>,
 }
 
-/// How a claim contradicts this machine's findings.
-enum Fault {
-    Lie,
-    /// Its machine may have been misled by another's checkpoints.
-    Misled,
-}
-
 impl RunClaims {
-    fn fault(&self, claim: &Claim) -> Option<Fault> {
+    /// Whether the claim's own machine has erred.
+    fn convicts(&self, claim: &Claim) -> bool {
         let has_false_first = self.own_first.zip(claim.first).is_some_and(|(own, its)| own != its);
         let has_false_scores = self
             .own_scores
             .is_some_and(|(model, scores)| model == claim.model && scores != claim.scores);
-        if has_false_first || has_false_scores {
-            return Some(Fault::Lie);
-        }
-        self.own_model.filter(|own| *own != claim.model)?;
-        Some(if claim.sources.is_some() { Fault::Misled } else { Fault::Lie })
+        has_false_first || has_false_scores || (claim.sources.is_none() && self.refutes(claim))
+    }
+
+    fn refutes(&self, claim: &Claim) -> bool {
+        self.own_model.is_some_and(|own| own != claim.model)
     }
 }
 
@@ -78,10 +72,6 @@ pub struct Claims {
     /// For each run, a number that it shares with those that differ only in their seed.
     groups: Vec<u16>,
     banned: BTreeSet<MachineKey>,
-    /// The machines that have vouched for false work, perhaps another's. Only what they train alone counts.
-    excused: BTreeSet<MachineKey>,
-    /// Whether that has happened to this machine.
-    is_misled: bool,
     /// The machines of which a first chapter or a whole run was right.
     probed: BTreeSet<MachineKey>,
 }
@@ -89,30 +79,30 @@ pub struct Claims {
 impl Claims {
     pub(super) fn new(me: MachineKey, groups: Vec<u16>) -> Self {
         let runs = groups.iter().map(|_| RunClaims::default()).collect();
-        let [banned, excused, probed] = Default::default();
-        Self { me, runs, groups, banned, excused, is_misled: false, probed }
+        let [banned, probed] = Default::default();
+        Self { me, runs, groups, banned, probed }
     }
 
     /// Takes a claim whose signature is right.
     pub fn add(&mut self, run: u16, claim: Claim) {
+        if self.banned.contains(&claim.by) {
+            return;
+        }
         let is_own = claim.by == self.me;
-        let is_welcome = (self.banned.len() < MAX_MACHINES || self.probed.contains(&claim.by))
-            && (claim.sources.is_none() || !self.is_excused(&claim.by));
+        let is_welcome = self.banned.len() < MAX_MACHINES;
         let Some(known) = self.runs.get_mut(usize::from(run)) else { return };
         if is_own {
             known.own_first = claim.first.or(known.own_first);
             known.own_scores = Some((claim.model, claim.scores));
             if claim.sources.is_none() {
                 known.own_model = Some(claim.model);
-                let is_refuted = |it: &Claim| it.by == claim.by && it.model != claim.model;
-                self.is_misled |= known.claims.iter().any(is_refuted);
             }
             known.claims.retain(|other| other.by != claim.by);
         } else if !is_welcome || known.claims.iter().any(|other| other.id == claim.id) {
             return;
         }
 
-        // A full list still takes one dissent, so that copies of a lie cannot hide it.
+        // A full list still takes one dissent, so that a dispute is never hidden.
         let is_first_dissent = known
             .claims
             .iter()
@@ -137,43 +127,27 @@ impl Claims {
 
     fn judge(&mut self, run: u16) {
         let known = &mut self.runs[usize::from(run)];
-        let (mut liars, mut misled) = (Vec::new(), Vec::new());
+        let mut faulty = Vec::new();
         for claim in std::mem::take(&mut known.claims) {
-            match known.fault(&claim) {
-                Some(Fault::Misled) => misled.push(claim.by),
-                Some(Fault::Lie) => liars.push(claim.by),
-                None if is_tainted(&claim, &self.banned) => {}
-                None => {
-                    let is_probed =
-                        known.own_first.and(claim.first).is_some() || known.own_model.is_some();
-                    if is_probed && self.probed.len() < MAX_MACHINES {
-                        self.probed.insert(claim.by);
-                    }
-                    known.claims.push(claim);
+            if known.convicts(&claim) {
+                faulty.push(claim.by);
+            } else if !known.refutes(&claim) && !is_tainted(&claim, &self.banned) {
+                let is_probed =
+                    known.own_first.and(claim.first).is_some() || known.own_model.is_some();
+                if is_probed && self.probed.len() < MAX_MACHINES {
+                    self.probed.insert(claim.by);
                 }
+                known.claims.push(claim);
             }
         }
-        for liar in liars {
-            self.ban(liar);
+        for machine in faulty {
+            self.ban(machine);
         }
-        for machine in misled.into_iter().filter(|machine| *machine != self.me) {
-            if self.excused.len() < MAX_MACHINES {
-                self.excused.insert(machine);
-            }
-            for run in &mut self.runs {
-                run.claims.retain(|claim| claim.by != machine || claim.sources.is_none());
-            }
-        }
-    }
-
-    fn is_excused(&self, machine: &MachineKey) -> bool {
-        self.excused.contains(machine) || self.excused.len() >= MAX_MACHINES
     }
 
     /// Whether this machine may build on that one's checkpoints.
     pub fn may_build_on(&self, machine: &MachineKey) -> bool {
-        *machine == self.me
-            || !(self.is_misled || self.banned.contains(machine) || self.is_excused(machine))
+        !self.banned.contains(machine)
     }
 
     /// Whether a claim of this machine names a first chapter, by which others can check it cheaply.
@@ -184,9 +158,20 @@ impl Claims {
 
     /// Drops all that a machine has claimed or contributed to, so that those runs are trained again.
     pub fn ban(&mut self, machine: MachineKey) {
-        if machine == self.me {
-            return;
+        if machine != self.me {
+            self.drop_work_of(machine);
         }
+    }
+
+    /// This machine has contradicted itself, so nothing that it has computed counts.
+    pub fn ban_self(&mut self) {
+        for run in &mut self.runs {
+            *run = RunClaims { claims: std::mem::take(&mut run.claims), ..RunClaims::default() };
+        }
+        self.drop_work_of(self.me);
+    }
+
+    fn drop_work_of(&mut self, machine: MachineKey) {
         if self.banned.len() < MAX_MACHINES {
             self.banned.insert(machine);
         }
@@ -286,25 +271,26 @@ mod tests {
     }
 
     #[test]
-    fn a_misled_machine_is_not_banned_but_vouches_for_nothing_more() {
-        let mut claims = Claims::new([0; 32], vec![0, 1, 2, 3]);
-        for run in 0..3 {
-            claims.add(run, claim(1, 10, Some(1), run < 2));
+    fn a_wrong_result_of_several_machines_is_dropped_and_bans_nobody() {
+        let mut claims = Claims::new([0; 32], vec![0, 1]);
+        for run in 0..2 {
+            claims.add(run, claim(1, 10, Some(1), run == 0));
         }
         claims.add(0, claim(0, 11, Some(1), false));
-        claims.add(3, claim(1, 10, Some(1), true));
+        assert!(claims.banned().is_empty() && claims.result(0).is_some_and(|it| it.by == [0; 32]));
 
-        assert!(claims.banned().is_empty() && !claims.may_build_on(&[1; 32]));
-        assert_eq!([1, 2, 3].map(|run| claims.of(run).len()), [0, 1, 0]);
+        claims.add(1, claim(0, 11, Some(1), false));
+        assert!(!claims.may_build_on(&[1; 32]));
     }
 
     #[test]
-    fn a_machine_that_was_misled_builds_on_nobody() {
+    fn a_machine_that_bans_itself_refutes_nobody() {
         let mut claims = Claims::new([0; 32], vec![0]);
-        claims.add(0, claim(0, 10, Some(1), true));
-        assert!(claims.may_build_on(&[1; 32]));
-        claims.add(0, claim(0, 11, Some(1), false));
-        assert!(!claims.may_build_on(&[1; 32]) && claims.may_build_on(&[0; 32]));
+        claims.add(0, claim(0, 10, Some(1), false));
+        claims.ban_self();
+        claims.add(0, claim(0, 10, Some(1), false));
+        claims.add(0, claim(1, 11, Some(1), false));
+        assert!(claims.result(0).is_some_and(|it| it.by == [1; 32]));
     }
 
     #[test]

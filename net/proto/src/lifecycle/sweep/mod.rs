@@ -55,7 +55,6 @@ pub struct Options {
     pub me: NodeId,
     pub machine: MachineKey,
     pub audit_percent: u64,
-    /// Secret, so that nobody knows which runs will be audited.
     pub audit_seed: u64,
     pub replicas: usize,
     /// Only so many models are kept, the best ones.
@@ -198,7 +197,7 @@ impl Sweep {
     }
 
     pub fn set_ready(&mut self, is_ready: bool) {
-        self.is_ready = is_ready;
+        self.is_ready = is_ready && !self.claims.banned().contains(&self.options.machine);
     }
 
     /// Takes a peer's untrusted status. The claims that it knows must have been added before.
@@ -207,6 +206,9 @@ impl Sweep {
         status.work.take_if(|work| work.run() >= count);
         status.held.retain(|run, permille| *run < count && *permille <= DONE);
         status.permille = status.permille.min(DONE);
+        if status.banned.contains(&short_key(&machine)) {
+            self.claims.ban(machine);
+        }
 
         let old = self.peers.remove(&id);
         let stalled = old
@@ -437,7 +439,7 @@ impl Sweep {
         })
     }
 
-    /// A team admits every member, so there is none while one of them is in doubt.
+    /// A team admits every member, so there is none while one of them is banned.
     fn may_team_up(&self) -> bool {
         self.peers.values().all(|peer| self.claims.may_build_on(&peer.machine))
     }
@@ -513,7 +515,7 @@ impl Sweep {
         runs.filter(|run| self.claims.result(*run).is_some_and(is_foreign)).collect()
     }
 
-    /// The audit that is owed. Every second one goes to the leader, because a lie pays only there.
+    /// The audit that is owed. Every second one goes to the leader, whose model the user gets.
     fn audit(&self) -> Option<Work> {
         if self.audit_credit < 100 && self.options.audit_percent < AUDIT_ALL {
             return None;

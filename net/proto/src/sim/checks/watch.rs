@@ -78,7 +78,7 @@ impl Watch {
             Input::Merged { shard, step, .. } => {
                 self.merging.remove(&(*shard, *step));
             }
-            Input::Evaluated(_) => self.evaluating = false,
+            Input::Evaluated(..) => self.evaluating = false,
             Input::Fetched { hash } => {
                 self.fetching.remove(hash);
             }
@@ -149,7 +149,7 @@ impl Watch {
                 facts.checkpoint(checkpoint)?;
                 stored(store, &checkpoint.blob.hash)
             }
-            Output::Evaluate { epoch, checkpoints } => {
+            Output::Evaluate { epoch, checkpoints, .. } => {
                 ensure(!self.evaluating, || "it scores twice at once".to_owned())?;
                 self.evaluating = true;
                 check_scoring(facts, store, *epoch, checkpoints)
@@ -329,6 +329,7 @@ fn check_message(facts: &Facts, store: &Store, message: &Message) -> Result<(), 
         | Message::Ledger { .. }
         | Message::Alive
         | Message::Call(_)
+        | Message::ScorePart(_)
         | Message::Posted => Ok(()),
     }
 }

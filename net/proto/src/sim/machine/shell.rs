@@ -211,8 +211,8 @@ impl Shells {
             | Output::Refresh { .. }
             | Output::Merge { .. }
             | Output::Unload { .. }) => training::begin(stage, node, job),
-            Output::Evaluate { epoch, checkpoints } => {
-                let score = training::score(stage, node, epoch, checkpoints)?;
+            Output::Evaluate { epoch, part, checkpoints } => {
+                let score = training::score(stage, node, epoch, part, checkpoints)?;
                 return self.handle_any(node, score);
             }
             Output::Check { number, scope, starts } => {

@@ -96,11 +96,12 @@ pub(crate) fn score(
     stage: &mut Stage,
     node: usize,
     epoch: u64,
+    part: Option<u8>,
     checkpoints: Vec<Hash>,
 ) -> Result<Option<Input>, String> {
     let step = stage.facts.plan.epoch_end(epoch);
     let is_forged = refuse_forged(stage, node, step, &checkpoints);
-    let job = Output::Evaluate { epoch, checkpoints };
+    let job = Output::Evaluate { epoch, part, checkpoints };
     if is_forged {
         if let Some(answer) = undone(&job, None) {
             stage.push_input(node, answer);
@@ -110,7 +111,7 @@ pub(crate) fn score(
     if loses_input(stage, node, &job) {
         return Ok(None);
     }
-    let parts = stage.facts.plan.score_part(epoch).map_or(1, |_| SCORE_PARTS);
+    let parts = part.map_or(1, |_| SCORE_PARTS.into());
     if stage.nodes[node].trainer.score(job, parts) { score_on(stage, node) } else { Ok(None) }
 }
 
@@ -131,11 +132,11 @@ pub(crate) fn score_on(stage: &mut Stage, node: usize) -> Result<Option<Input>, 
         return Ok(None);
     }
     let Some(Background::Score(job)) = job else { return Ok(None) };
-    let Output::Evaluate { epoch, checkpoints } = &*job else { return Ok(None) };
+    let Output::Evaluate { epoch, checkpoints, .. } = &*job else { return Ok(None) };
     let Node { store, id, .. } = &stage.nodes[node];
     let read = store.read(checkpoints).map_err(|rule| format!("{id}: {rule}"))?;
     Ok(read
-        .map(|read| Input::Evaluated(mathematics::score(*epoch, &read)))
+        .map(|read| Input::Evaluated(mathematics::score(*epoch, &read), Vec::new()))
         .or_else(|| undone(&job, None)))
 }
 

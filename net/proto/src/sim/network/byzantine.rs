@@ -175,6 +175,7 @@ fn is_plausible(message: &Message, plan: &RunPlan) -> bool {
         | Message::Alive
         | Message::Call(_)
         | Message::Posted
+        | Message::ScorePart(_)
         | Message::Provenance(_) => false,
     }
 }

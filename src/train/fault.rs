@@ -21,7 +21,7 @@ impl InjectedFault {
     }
 
     /// Called with the state at the end of each branch.
-    pub(super) fn spoil(&mut self, state: &mut ShardState) {
+    pub(crate) fn spoil(&mut self, state: &mut ShardState) {
         self.results += u64::from(state.step > self.from);
         if self.results > 0 && self.results.is_multiple_of(self.every) {
             state.weights.value.mapv_inplace(|weight| weight * 0.99);
