@@ -31,8 +31,8 @@ use crate::{
 };
 use table::{Location, Shared, Spill};
 
-/// Blobs may take one in so many parts of the machine's memory.
-const MEMORY_PARTS: u64 = 16;
+/// Blobs may take the machine's memory divided by this.
+const MEMORY_DIVISOR: u64 = 16;
 
 /// A notification for the node's loop.
 #[derive(Debug)]
@@ -221,7 +221,7 @@ impl BlobStore {
     pub(super) fn make_room_for(&self, spec: &Spec, has_siblings: bool) {
         let memory = memory::room().filter(|_| !has_siblings).unwrap_or(0);
         let (checkpoints, batches) = (checkpoints_len(&spec.network), branch_batches_len(spec));
-        self.shared.blobs.lock().make_room_for(checkpoints, batches, memory / MEMORY_PARTS);
+        self.shared.blobs.lock().make_room_for(checkpoints, batches, memory / MEMORY_DIVISOR);
     }
 
     /// The checkpoints that an observer is fetching stay, even if they are removed.

@@ -20,7 +20,7 @@ pub(super) const MEMORY_BUDGET: u64 = 96 << 20;
 const HELD_STEPS: u64 = 5;
 const MAX_BUDGET: u64 = 192 << 20;
 
-/// With memory to spare, it keeps this many, which is all that it holds.
+/// With memory to spare, a node keeps this many steps' worth in memory.
 const ALL_STEPS: u64 = 8;
 
 /// The budget has room for this much of a branch's batches, and grows for the rest, up to [`MAX_BATCHES`].

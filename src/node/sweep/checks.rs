@@ -31,11 +31,11 @@ pub(super) struct Checks<'a> {
     plan: RunPlan,
     key: ReceiptKey,
     ledger: SoloLedger,
-    /// The step at which this machine took the run up.
+    /// The step at which this machine resumed the run, or 0.
     began: u64,
     /// The work to recompute after the current chapter.
     due: Option<Scope>,
-    /// The checkpoints from which that, or another machine's check of the current chapter, begins.
+    /// The checkpoints from which a check of the current chapter begins, here or after a resumption.
     starts: Checkpoints,
     /// The changes that the current chapter has made within `due`.
     changes: Results,
@@ -80,9 +80,7 @@ impl<'a> Checks<'a> {
 
         self.starts.clear();
         if self.due.is_some() || may_be_last {
-            let depth = self.due.map_or(Depth::FirstLayer, |scope| scope.depth);
-            self.starts = sequential.checkpoints();
-            keep_starts(&mut self.starts, Scope { depth, ..Scope::whole(chapter) }, &self.plan);
+            self.starts = self.starts_among(sequential.checkpoints(), chapter);
         }
     }
 
@@ -154,27 +152,28 @@ impl<'a> Checks<'a> {
 
     /// Whether the next turn could check the chapter before `step` without going back to the run's start.
     pub(super) fn has_starts(&self, step: u64) -> bool {
-        let mut wanted = self.last_chapter(step).starts(&self.plan).into_iter();
+        let mut wanted = self.start_cells(self.plan.chapter_ending(step)).into_iter();
         wanted.all(|cell| self.starts.iter().any(|(start, _)| (start.shard, start.step) == cell))
     }
 
-    fn last_chapter(&self, step: u64) -> Scope {
+    /// The shards and steps from which a check of `chapter` begins.
+    fn start_cells(&self, chapter: u64) -> Vec<(ShardId, u64)> {
         let depth = self.due.map_or(Depth::FirstLayer, |open| open.depth);
-        Scope { depth, ..Scope::whole(self.plan.chapter_ending(step)) }
+        Scope { depth, ..Scope::whole(chapter) }.starts(&self.plan)
+    }
+
+    fn starts_among(&self, mut checkpoints: Checkpoints, chapter: u64) -> Checkpoints {
+        let wanted = self.start_cells(chapter);
+        checkpoints.retain(|(it, _)| wanted.contains(&(it.shard, it.step)));
+        checkpoints
     }
 
     /// Adds to an unfinished set what the next turn needs to check its last chapter, as far as that is at hand.
     pub(super) fn add_starts(&self, set: &mut Checkpoints, step: u64) {
-        let mut starts = self.starts.clone();
-        keep_starts(&mut starts, self.last_chapter(step), &self.plan);
+        let mut starts = self.starts_among(self.starts.clone(), self.plan.chapter_ending(step));
         starts.retain(|(start, _)| set.iter().all(|(it, _)| it.blob != start.blob));
         set.extend(starts);
     }
-}
-
-fn keep_starts(checkpoints: &mut Checkpoints, scope: Scope, plan: &RunPlan) {
-    let wanted = scope.starts(plan);
-    checkpoints.retain(|(it, _)| wanted.contains(&(it.shard, it.step)));
 }
 
 impl Watcher for Checks<'_> {
