@@ -25,7 +25,7 @@ use crate::{
 
 type Checkpoints = Vec<(Checkpoint, Bytes)>;
 
-pub(super) struct Checks<'a> {
+pub(super) struct SelfCheck<'a> {
     shared: &'a Shared,
     run: Run,
     plan: RunPlan,
@@ -42,7 +42,7 @@ pub(super) struct Checks<'a> {
     injected: Option<InjectedFault>,
 }
 
-impl<'a> Checks<'a> {
+impl<'a> SelfCheck<'a> {
     /// Goes on at `step`, from a set with these checkpoints.
     pub(super) fn new(
         shared: &'a Shared,
@@ -176,7 +176,7 @@ impl<'a> Checks<'a> {
     }
 }
 
-impl Watcher for Checks<'_> {
+impl Watcher for SelfCheck<'_> {
     fn trained(&mut self, state: &mut ShardState) {
         if let Some(injected) = &mut self.injected {
             injected.spoil(state);

@@ -255,6 +255,7 @@ impl Shelf {
         if self.step_in(run, disk.store()) > step {
             return Ok(None);
         }
+        // The ledger comes first: after a kill, final checkpoints without one would pass for those of `train`.
         if let Some(ledger) = set.parcel.ledger() {
             disk.replace_ledger(ledger)?;
         }

@@ -12,7 +12,7 @@ use ffp2p_proto::{
 };
 
 use super::{
-    checks::Checks,
+    checks::SelfCheck,
     copying::{accept, fetch_set},
     messages::TICK,
     outcome::{Curve, DIVERGED, Outcome, Statement},
@@ -210,7 +210,7 @@ impl<'a> Training<'a> {
     }
 
     /// Resumes from `start`, unless its first chapter is false or its bytes are no checkpoints.
-    fn resume(&mut self, start: Option<Set>) -> Result<(Sequential, Checks<'a>), Stop> {
+    fn resume(&mut self, start: Option<Set>) -> Result<(Sequential, SelfCheck<'a>), Stop> {
         let mut sequential = self.sequential()?;
         let mut starts = Vec::new();
         if let Some(mut start) = start
@@ -222,7 +222,7 @@ impl<'a> Training<'a> {
             self.is_whole = false;
         }
         let step = sequential.step().unwrap_or(0);
-        Ok((sequential, Checks::new(self.shared, &self.run, step, &self.origin, starts)))
+        Ok((sequential, SelfCheck::new(self.shared, &self.run, step, &self.origin, starts)))
     }
 
     fn trusts(&mut self, start: &mut Parcel) -> Result<bool, Stop> {
@@ -306,7 +306,7 @@ impl<'a> Training<'a> {
     fn checked_chapter(
         &mut self,
         sequential: &mut Sequential,
-        checks: &mut Checks<'_>,
+        checks: &mut SelfCheck<'_>,
         from: u64,
     ) -> Result<Course, Stop> {
         let course = self.chapter(sequential, self.plan.chapter_of(from), checks);
@@ -331,7 +331,12 @@ impl<'a> Training<'a> {
     }
 
     /// The present checkpoints, after a chapter that went on at step `from`; `None` if the run cannot resume here.
-    fn set_of(&mut self, sequential: &Sequential, checks: &Checks<'_>, from: u64) -> Option<Set> {
+    fn set_of(
+        &mut self,
+        sequential: &Sequential,
+        checks: &SelfCheck<'_>,
+        from: u64,
+    ) -> Option<Set> {
         let step = sequential.step().filter(|step| *step > 0)?;
         let mut checkpoints = sequential.checkpoints();
         if step < self.plan.steps {
