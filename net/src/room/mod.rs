@@ -186,10 +186,14 @@ impl Room {
     }
 
     fn given(&self) -> Result<Option<Code>, RoomError> {
-        match std::env::var(SECRET_VARIABLE) {
-            Ok(secret) if self.0.is_users && !secret.is_empty() => Code::new(&secret).map(Some),
-            _ => Ok(self.0.given.clone()),
+        match self.secret_in_environment() {
+            Some(secret) => Code::new(&secret).map(Some),
+            None => Ok(self.0.given.clone()),
         }
+    }
+
+    fn secret_in_environment(&self) -> Option<String> {
+        std::env::var(SECRET_VARIABLE).ok().filter(|secret| self.0.is_users && !secret.is_empty())
     }
 
     fn opened(&self) -> Result<State, RoomError> {
@@ -246,7 +250,7 @@ impl Room {
     /// Whether a flag, the environment or the program has given the code.
     #[must_use]
     pub fn is_given(&self) -> bool {
-        self.given().is_ok_and(|code| code.is_some())
+        self.0.given.is_some() || self.secret_in_environment().is_some()
     }
 
     /// Whether other processes of this user come to this room without being given its code.

@@ -33,8 +33,11 @@ const MAX_IDLE: Duration = Duration::from_secs(80);
 /// get it any work.
 const STARTUP_IDLE: Duration = Duration::from_secs(1);
 
-/// Rounds of a benchmark.
+/// Rounds of a benchmark, at most.
 const ROUNDS: usize = 4;
+
+/// A benchmark ends after two rounds if they differ by less than this share.
+const STEADY: f64 = 0.05;
 
 /// Minimum duration of a round. Shorter ones would measure the bursts of a throttled processor.
 const ROUND: Duration = Duration::from_millis(40);
@@ -127,7 +130,7 @@ impl Speed {
         step(&mut state, buffers, workers);
 
         let begin = Instant::now();
-        let mut rounds = Vec::new();
+        let mut rounds = Vec::<f64>::new();
         while rounds.is_empty() || (rounds.len() < ROUNDS && begin.elapsed() <= LONG_BENCHMARK) {
             let round = Instant::now();
             let mut work = 0;
@@ -136,6 +139,9 @@ impl Speed {
                 work += spec.step_macs(shard);
             }
             rounds.push(work as f64 / round.elapsed().as_secs_f64());
+            if matches!(rounds[..], [first, second] if (first - second).abs() < STEADY * first) {
+                break;
+            }
         }
         self.benchmarked(&rounds)
     }
