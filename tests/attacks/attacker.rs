@@ -128,7 +128,7 @@ impl Attacker {
         let chapter = self.plan.chapter_ending(end.step);
         let claim = Claim { shard, branch: None, by, from, hash: blob.hash };
         let key = ReceiptKey(Some(Machine::new()));
-        let mut receipt = Receipt {
+        let receipt = Receipt {
             checker: self.id(),
             machine: key.machine().unwrap(),
             number: self.receipts,
@@ -142,12 +142,12 @@ impl Attacker {
                 is_direct: true,
                 is_contested: false,
             }),
+            makers: Vec::new(),
             own_work: OwnWork::Absent,
             signature: Vec::new(),
         };
-        receipt.signature = key.sign(receipt.statement(self.plan.run));
         self.receipts += 1;
-        self.say(Message::Receipt(Box::new(receipt)));
+        self.say(Message::Receipt(Box::new(receipt.signed(self.plan.run, &key))));
     }
 
     /// Takes over the leases in a message; returns the last steps of their chapters.

@@ -47,6 +47,10 @@ impl fmt::Debug for NodeId {
 }
 
 impl NodeId {
+    pub(crate) fn head(&self) -> u64 {
+        Hash(self.0).head()
+    }
+
     /// All 64 hexadecimal digits.
     pub fn to_hex(self) -> String {
         Hash(self.0).to_string()

@@ -14,6 +14,7 @@ mod flow;
 mod id;
 mod jobs;
 mod known;
+#[doc(hidden)]
 mod lifecycle;
 mod message;
 mod outbox;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::{
     Batch, Change, Checkpoint, Hash, Lease, Message, NodeId, Notice, Output, Receipt, Scope, Score,
-    ShardId,
+    ScorePart, ShardId,
 };
 
 /// An internal event: a duty's finding or request. New blobs in it are already held.
@@ -61,7 +61,7 @@ pub(crate) enum Signal {
     Uncovered(NodeId),
     /// This peer found the score of an epoch.
     Scored(Score),
-    ScoredPart(crate::ScorePart),
+    ScoredPart(ScorePart),
     /// This peer holds the whole model.
     Complete,
     /// No check of that model is open.

@@ -9,6 +9,7 @@ pub(crate) struct Timers {
     next_beat: Time,
     /// The time of the last heartbeat; `None` while one is due at once.
     last_beat: Option<Time>,
+    last_tick: Time,
     next_tick: Time,
     beats: u64,
     is_finished: bool,
@@ -16,7 +17,14 @@ pub(crate) struct Timers {
 
 impl Timers {
     pub(crate) fn new(now: Time) -> Self {
-        Self { next_beat: now, last_beat: None, next_tick: now, beats: 0, is_finished: false }
+        Self {
+            next_beat: now,
+            last_beat: None,
+            last_tick: now,
+            next_tick: now,
+            beats: 0,
+            is_finished: false,
+        }
     }
 
     pub(crate) fn next(&self) -> Time {
@@ -24,11 +32,17 @@ impl Timers {
     }
 
     pub(crate) fn tick(&mut self, now: Time) {
+        self.last_tick = now;
         self.next_tick = now.after(TICK_MS);
         if self.is_finished {
             // Nothing is due any more, and no heartbeat either.
             self.next_beat = self.next_tick;
         }
+    }
+
+    /// Makes a tick due, `pause_ms` after the last one.
+    pub(crate) fn hasten(&mut self, pause_ms: u64) {
+        self.next_tick = self.next_tick.min(self.last_tick.after(pause_ms));
     }
 
     /// Skips the ticks before the next heartbeat, except for one at `deadline`.

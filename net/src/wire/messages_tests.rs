@@ -100,6 +100,7 @@ fn receipt() -> Receipt {
             is_direct: true,
             is_contested: false,
         }),
+        makers: vec![u64::MAX; 32],
         own_work: OwnWork::Absent,
         signature: vec![7; 64],
     }
@@ -124,12 +125,12 @@ fn the_largest_page_of_a_ledger_fits_into_a_message() {
         digest: 0,
     };
     assert!(
-        message(512, 64).is_bounded()
-            && !message(513, 64).is_bounded()
-            && !message(512, 65).is_bounded()
+        message(512, 32).is_bounded()
+            && !message(513, 32).is_bounded()
+            && !message(512, 33).is_bounded()
     );
     let room_for_discards = 128 * 40;
-    assert!(encode(&message(512, 64), MAX_MESSAGE - room_for_discards).is_ok());
+    assert!(encode(&message(512, 32), MAX_MESSAGE - room_for_discards).is_ok());
 }
 
 fn every_kind() -> Vec<Message> {

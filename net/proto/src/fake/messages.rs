@@ -156,6 +156,7 @@ impl Bytes<'_> {
             basis: 0,
             outcome: outcomes[usize::from(self.byte() % 4)],
             comparison: self.bit().then_some(comparison),
+            makers: Vec::new(),
             own_work: OwnWork::Absent,
             signature: Vec::new(),
         };

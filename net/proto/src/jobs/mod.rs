@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use crate::known::Known;
 use crate::known::own::{JobsView, Phase};
 use crate::outbox::{Outbox, Signal};
-use crate::{Batch, BlobRef, Hash, Lease, Merge, NodeId, ShardId, Task};
+use crate::{Batch, BlobRef, Hash, Lease, Merge, NodeId, RunPlan, ShardId, Task};
 use job::{Job, Work};
 use merges::Merger;
 use trainer::InTrainer;
@@ -70,7 +70,7 @@ impl Jobs {
         }
     }
 
-    pub(crate) fn queue_short_steps(&mut self, plan: &crate::RunPlan) {
+    pub(crate) fn queue_short_steps(&mut self, plan: &RunPlan) {
         self.trainer.queue_short_steps(plan);
     }
 

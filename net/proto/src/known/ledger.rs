@@ -9,8 +9,7 @@ use crate::seal::duty::{Duty, Reason};
 use crate::seal::ledger::Ledger;
 use crate::seal::tally::ALL;
 use crate::{
-    Change, Checkpoint, Claim, Depth, MachineKey, NodeId, Page, Receipt, Role, Scope, Seal,
-    ShardId, Signer,
+    Change, Checkpoint, Claim, Depth, NodeId, Page, Receipt, Role, Scope, Seal, ShardId, Signer,
 };
 
 /// Announced checkpoints that wait until the ledger covers them.
@@ -29,14 +28,6 @@ impl Known {
 
     pub(crate) fn ledger_digest(&self) -> u64 {
         self.ledger_digest.1
-    }
-
-    pub(crate) fn machine(&self) -> MachineKey {
-        self.machine
-    }
-
-    pub(crate) fn set_machine(&mut self, machine: MachineKey) {
-        self.machine = machine;
     }
 
     pub(crate) fn claims(&self) -> &Claims {

@@ -25,8 +25,7 @@ use crate::recent::Backoff;
 use crate::seal::claims::Claims;
 use crate::seal::ledger::Ledger;
 use crate::{
-    Checkpoint, Config, Lease, MachineKey, NodeId, Notice, Role, RunPlan, Score, ShardId, Task,
-    Time,
+    Checkpoint, Config, Lease, NodeId, Notice, Role, RunPlan, Score, ScorePart, ShardId, Task, Time,
 };
 use changes::Changes;
 use checkpoints::Checkpoints;
@@ -56,8 +55,6 @@ pub(crate) struct Known {
     checkpoints: Checkpoints,
     changes: Changes,
     provenance: Provenance,
-    /// The machine that signs this peer's receipts.
-    machine: MachineKey,
     ledger: Ledger,
     /// The ledger's digest, as of this version of it; 0 while it is empty.
     ledger_digest: (u64, u64),
@@ -68,7 +65,7 @@ pub(crate) struct Known {
     uncovered: Vec<(Checkpoint, NodeId)>,
     scores: BTreeMap<u64, Score>,
     /// The parts of the last score; `None` if the shell scores whole epochs only.
-    score_parts: Option<BTreeMap<u8, crate::ScorePart>>,
+    score_parts: Option<BTreeMap<u8, ScorePart>>,
     has_test_samples: bool,
     /// Steps done of each shard, as its owner last said.
     progress: BTreeMap<ShardId, u64>,
@@ -100,7 +97,6 @@ impl Known {
             role,
             can_merge: role == Role::Worker,
             starts: vec![0; plan.shard_count()],
-            machine: me.0,
             ledger: Ledger::new(plan.clone()),
             plan,
             config,

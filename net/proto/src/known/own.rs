@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use crate::{Audits, BlobRef, FitFiles, NodeId, ShardId, Task, Time};
+use crate::{Audits, BlobRef, FitFiles, NodeId, Piece, ShardId, Task, Time};
 
 /// A job's position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,7 +71,7 @@ pub(crate) struct BatchesView {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ScoringView {
     /// What this peer scores, from the moment its turn comes.
-    pub(crate) evaluating: Option<crate::Piece>,
+    pub(crate) evaluating: Option<Piece>,
     /// Whether the scorer has its checkpoints.
     pub(crate) under_way: bool,
     /// Whether the current score needs more than the pauses of the training.

@@ -11,7 +11,7 @@ use crate::outbox::Outbox;
 use crate::side_work::scores::total;
 use crate::{
     Checkpoint, Hash, MAX_CHECKPOINTS_PER_SHARD, MAX_SHARDS, NodeId, Notice, Output, SCORE_PARTS,
-    Score, ScorePart, ShardId,
+    Score, ScorePart, ShardId, Span,
 };
 
 /// Needed tables of other peers to remember: one per layer, plus some in progress.
@@ -102,10 +102,7 @@ impl Known {
 
     /// Makes this peer a holder of the checkpoints with this hash.
     pub(crate) fn fetched(&mut self, hash: Hash, out: &mut Outbox) {
-        let all = self.plan.shards().flat_map(|shard| self.checkpoints.of(shard));
-        let lacking = all.filter(|entry| {
-            entry.checkpoint.blob.hash == hash && !entry.holders.contains(&self.me)
-        });
+        let lacking = self.checkpoints.with_hash(hash).filter(|it| !it.holders.contains(&self.me));
         let cells: Vec<Checkpoint> = lacking.map(|entry| entry.checkpoint).collect();
         for checkpoint in cells {
             out.hold(hash);
@@ -117,8 +114,7 @@ impl Known {
 
     /// Removes `holder` from the checkpoint that it failed to deliver.
     pub(crate) fn not_delivered(&mut self, hash: Hash, holder: NodeId) {
-        let all = self.plan.shards().flat_map(|shard| self.checkpoints.of(shard));
-        let found = all.map(|entry| entry.checkpoint).find(|found| found.blob.hash == hash);
+        let found = self.checkpoints.with_hash(hash).next().map(|entry| entry.checkpoint);
         if holder != self.me
             && let Some(Checkpoint { shard, step, .. }) = found
         {
@@ -309,9 +305,9 @@ impl Known {
     /// Takes the word of `from` for the federated branches that it has merged, or may just have. Returns the other spans.
     pub(crate) fn learn_merged_branches(
         &mut self,
-        mut spans: Vec<crate::Span>,
+        mut spans: Vec<Span>,
         from: NodeId,
-    ) -> Vec<crate::Span> {
+    ) -> Vec<Span> {
         if !self.plan.records_branches() {
             return spans;
         }
@@ -337,7 +333,7 @@ impl Known {
     }
 
     /// Adds another peer's record of trainers.
-    pub(crate) fn learn_provenance(&mut self, spans: Vec<crate::Span>) {
+    pub(crate) fn learn_provenance(&mut self, spans: Vec<Span>) {
         // A record of future chapters would suppress their events.
         let sees_run = !self.is_newcomer && !self.plan.is_private();
         let end = if sees_run { self.open_chapters().start } else { u64::MAX };
@@ -346,7 +342,7 @@ impl Known {
             let last = span.last.min(end - 1);
             let Some(left) = room.checked_sub(last.saturating_sub(span.first)) else { continue };
             room = left;
-            self.provenance.learn_span(crate::Span { last, ..span }, &self.plan);
+            self.provenance.learn_span(Span { last, ..span }, &self.plan);
         }
     }
 }

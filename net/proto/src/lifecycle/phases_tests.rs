@@ -114,7 +114,10 @@ impl Room {
         let mut open: Vec<Hash> = (0..=255).map(|byte| Hash([byte; 32])).collect();
         let mut done = BTreeSet::new();
         let mut by_helpers = 0;
-        while let Some(own) = open.pop().or_else(|| leases.reclaim()) {
+        while let Some(own) =
+            open.pop().or_else(|| leases.reclaim_queued().or_else(|| leases.straggler()))
+        {
+            leases.cancel(own);
             assert!(done.insert(own));
             self.tick();
             for helper in &self.helpers {

@@ -10,7 +10,9 @@ use super::speed_tests::{LinkMeter, MIN_BYTES, SpeedTests, speed_test_len};
 use crate::known::Known;
 use crate::known::own::{Phase, ScoringView};
 use crate::outbox::{Outbox, Signal};
-use crate::{BlobRef, Hash, MAX_FETCH_BYTES, MAX_FETCHES, NodeId, Output, Role, ShardId, Time};
+use crate::{
+    BlobRef, Hash, MAX_FETCH_BYTES, MAX_FETCHES, NodeId, Output, Piece, Role, ShardId, Time,
+};
 
 /// A shard and the step of one of its checkpoints.
 type Cell = (ShardId, u64);
@@ -257,7 +259,7 @@ fn wanted_checkpoints(known: &Known, shortages: &Shortages) -> Vec<Cell> {
 
 /// The checkpoints of the epoch that this peer is about to score.
 fn to_score(known: &Known) -> Vec<Cell> {
-    let ScoringView { evaluating: Some(crate::Piece::Score(epoch)), under_way: false, .. } =
+    let ScoringView { evaluating: Some(Piece::Score(epoch)), under_way: false, .. } =
         known.own().scoring
     else {
         return Vec::new();

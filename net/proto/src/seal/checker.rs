@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 
 use super::duty::{Duty, Reason};
 use super::judgement::Work;
-use super::receipt::{Depth, Outcome, OwnWork, Receipt, Scope};
+use super::receipt::{Depth, Outcome, Receipt, Scope};
 use super::tally::ALL;
-use super::turns::{self, Turn};
+use super::turns;
 use crate::known::Known;
 use crate::known::own::ChecksView;
 use crate::outbox::{Outbox, Signal};
@@ -35,7 +35,6 @@ const MAX_IDLE_RECEIPTS: usize = 1024;
 struct Job {
     duty: Duty,
     work: Work,
-    own_work: OwnWork,
     /// Its number in the shell; `None` while starts are missing.
     number: Option<u64>,
 }
@@ -121,11 +120,13 @@ impl Checker {
 
         let peers = LazyCell::new(|| turns::candidates(known));
         let mut ready = Vec::from_iter(
-            self.due.waiting().filter_map(|duty| Some((duty, turns::turn(&duty, &peers, known)?))),
+            self.due
+                .waiting()
+                .filter_map(|duty| Some((duty, turns::turn_ms(&duty, &peers, known)?))),
         );
         // Peers would all begin with the same sample, so each prefers those at which its turn is early.
-        ready.sort_by_key(|(duty, turn)| (duty.reason == Reason::Sample).then_some(turn.after_ms));
-        let next = ready.into_iter().find_map(|(duty, turn)| self.job_for(duty, turn, known));
+        ready.sort_by_key(|&(duty, turn_ms)| (duty.reason == Reason::Sample).then_some(turn_ms));
+        let next = ready.into_iter().find_map(|(duty, turn_ms)| self.job_for(duty, turn_ms, known));
         let can_go_on = self.job.as_ref().is_some_and(|job| {
             job.number.is_some() || Work::with_starts(job.work.scope, known).is_some()
         });
@@ -136,10 +137,10 @@ impl Checker {
         self.job = next.or_else(|| self.idle_job(known));
     }
 
-    fn job_for(&self, duty: Duty, turn: Turn, known: &Known) -> Option<Job> {
+    fn job_for(&self, duty: Duty, turn_ms: u64, known: &Known) -> Option<Job> {
         let waited_ms = self.due.turn(duty, known.now(), 1);
         let is_taken = self.job.as_ref().is_some_and(|job| job.duty == duty);
-        if waited_ms < turn.after_ms && !is_taken {
+        if waited_ms < turn_ms && !is_taken {
             return None;
         }
 
@@ -147,7 +148,7 @@ impl Checker {
         let work = Work::of(&duty, is_spoiled, known)?;
         // The starts and results may only be late.
         let is_premature = work.is_detour(&duty) && waited_ms < known.config().silent_ms;
-        (!is_premature).then_some(Job { duty, work, own_work: turn.own_work, number: None })
+        (!is_premature).then_some(Job { duty, work, number: None })
     }
 
     /// The earliest chapter that a spare peer can still check.
@@ -170,9 +171,7 @@ impl Checker {
                 && turns::volunteers(chapter, known);
             let work = Work::with_starts(scope, known).filter(|_| is_open)?;
             self.next_idle = chapter + 1;
-            let has_own = known.claims().has_maker(scope, known.me());
-            let own_work = if has_own { OwnWork::Included } else { OwnWork::Absent };
-            Some(Job { duty: Duty { reason: Reason::Idle, scope }, work, own_work, number: None })
+            Some(Job { duty: Duty { reason: Reason::Idle, scope }, work, number: None })
         })
     }
 
@@ -208,7 +207,7 @@ impl Checker {
         out: &mut Outbox,
     ) {
         let job = self.job.take_if(|job| job.number == Some(number));
-        let Some(Job { duty, work, own_work, .. }) = job else { return };
+        let Some(Job { duty, work, .. }) = job else { return };
         out.release_all(work.starts.iter().map(|start| start.blob.hash));
         let Some(made) = made else {
             *self.failures.entry(work.scope.since) += 1;
@@ -231,17 +230,10 @@ impl Checker {
         if is_extra && ledger.receipts().len() >= MAX_IDLE_RECEIPTS {
             return;
         }
-        out.signal(Signal::Checked(Receipt {
-            checker: known.me(),
-            machine: known.machine(),
-            number: ledger.counts().get(&known.me()).copied().unwrap_or(0),
-            scope: work.scope,
-            basis: ledger.tally().basis(work.scope.chapter),
-            outcome,
-            comparison,
-            own_work,
-            signature: Vec::new(),
-        }));
+        let confirms = |other: &Duty| *other == duty || work.confirms(other, known);
+        let receipt =
+            ledger.next_receipt(known.me(), work.scope, turns::own_work(&duty, known), confirms);
+        out.signal(Signal::Checked(Receipt { outcome, comparison, ..receipt }));
     }
 
     fn report_deadlock(&mut self, known: &Known, out: &mut Outbox) {

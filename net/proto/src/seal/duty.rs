@@ -26,6 +26,10 @@ pub(crate) struct Duty {
 }
 
 impl Duty {
+    pub(crate) fn is_dispute(&self) -> bool {
+        matches!(self.reason, Reason::Dispute(_))
+    }
+
     /// The machine whose account it settles.
     pub(crate) fn maker(&self) -> Option<NodeId> {
         if let Reason::First(id) | Reason::Last(id) = self.reason { Some(id) } else { None }

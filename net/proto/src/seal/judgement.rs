@@ -38,7 +38,7 @@ impl Work {
         if duty.reason == Reason::Sample {
             wide.chapter = Self::last_without_starts(wide.chapter, known);
         }
-        if !matches!(duty.reason, Reason::Dispute(_)) {
+        if !duty.is_dispute() {
             wide.chapter = known.claims().next_with_ends(wide, plan)?;
         }
         let firsts = known.checkpoints().of(ShardId(0)).rev();
@@ -87,6 +87,17 @@ impl Work {
         (self.scope.since, self.scope.chapter) != (duty.scope.since, duty.scope.chapter)
     }
 
+    /// Whether equal bytes also vouch for the maker of another duty. Others may have trained the same cell, so its own
+    /// result must be among the equal ones, or else lie behind the chapter's ends.
+    pub(super) fn confirms(&self, duty: &Duty, known: &Known) -> bool {
+        let Scope { chapter, branch, .. } = duty.scope;
+        let claims = known.claims();
+        let mut own =
+            claims.within(chapter, branch).filter(|it| Some(it.by) == duty.maker()).peekable();
+        (self.scope.branch.is_none() || own.peek().is_some())
+            && own.all(|it| claims.of(chapter, it.branch, it.shard)[0].hash == it.hash)
+    }
+
     /// Compares what was recomputed. A wrong result spoils those that read it, so the lowest difference is named.
     pub(super) fn judge(
         &self,
@@ -119,11 +130,11 @@ impl Work {
             for (at, &claim) in claims.iter().enumerate().filter(|(_, claim)| claim.hash != found) {
                 let is_direct = self.is_direct(&claim, known);
                 // A further result from other inputs belongs to work that this peer has not accepted. But nothing excuses
-                // a difference from a training that began at the run's start.
+                // a difference in the result that is asked for, or from a training that began at the run's start.
                 let counts = if known.plan().is_private() {
                     is_direct && claim.by == known.me()
                 } else {
-                    is_direct || at == 0 || self.scope.since == 0
+                    is_direct || at == 0 || self.scope.since == 0 || duty.maker() == Some(claim.by)
                 };
                 if counts {
                     let is_contested = is_contested(claim);
@@ -190,7 +201,7 @@ fn exact_scope(duty: &Duty, known: &Known) -> Option<Scope> {
     let scope = duty.scope;
     let knows_maker = duty.maker().is_none_or(|maker| claims.has_maker(scope, maker));
     let has_results = knows_maker && claims.has_all(scope, known.plan());
-    if has_results || matches!(duty.reason, Reason::Dispute(_)) {
+    if has_results || duty.is_dispute() {
         return Some(scope);
     }
     Some(Scope { branch: None, ..scope }).filter(|all| claims.has_all(*all, known.plan()))

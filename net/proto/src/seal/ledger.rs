@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::duty::Duty;
-use super::receipt::{Claim, Comparison, Outcome, Receipt, Scope, Signer};
+use super::receipt::{Claim, Comparison, MAX_MAKERS, Outcome, OwnWork, Receipt, Scope, Signer};
 use super::tally::{ALL, Account, Cause, Discard, Tally};
 use super::verdicts::Verdicts;
 use crate::{Hash, MAX_MEMBERS, NodeId, RunPlan, ShardId};
 
 /// Receipts in one message.
-pub(crate) const MAX_PAGE: usize = 64;
+pub(crate) const MAX_PAGE: usize = 32;
 
 /// Receipts that a run may have besides a few for each branch.
 const MAX_EXTRA_RECEIPTS: u64 = 1 << 14;
@@ -91,7 +91,7 @@ impl Ledger {
     }
 
     pub(crate) fn is_faulty(&self, machine: NodeId) -> bool {
-        self.verdicts.is_faulty(machine)
+        self.faulty().contains(&machine)
     }
 
     pub(crate) fn faulty(&self) -> &BTreeSet<NodeId> {
@@ -111,7 +111,7 @@ impl Ledger {
         numbers.push(self.tally.inherited);
         numbers.extend(self.tally.rates.iter().flat_map(|(percent, since)| [*percent, *since]));
         for Account { machine, first, last } in &self.tally.accounts {
-            numbers.push(Hash(machine.0).head());
+            numbers.push(machine.head());
             for scope in [first].into_iter().chain(is_complete.then_some(last)) {
                 let branch = scope.branch.map_or(u64::MAX, u64::from);
                 numbers.extend([scope.chapter, scope.since, scope.depth as u64, branch]);
@@ -160,6 +160,29 @@ impl Ledger {
             self.tally.rates.insert(percent, since);
             self.sampled = self.sampled.min(since);
             self.version += 1;
+        }
+    }
+
+    /// The next receipt of `checker`, unsigned, for equal bytes in `scope`. It settles the duties that it `confirms`.
+    pub(super) fn next_receipt(
+        &self,
+        checker: NodeId,
+        scope: Scope,
+        own_work: OwnWork,
+        confirms: impl Fn(&Duty) -> bool,
+    ) -> Receipt {
+        let settled = self.duties().iter().filter(|it| scope.includes(it.scope) && confirms(it));
+        Receipt {
+            checker,
+            machine: checker.0,
+            number: self.counts.get(&checker).copied().unwrap_or(0),
+            scope,
+            basis: self.tally.basis(scope.chapter),
+            outcome: Outcome::Equal,
+            comparison: None,
+            makers: settled.filter_map(|it| Some(it.maker()?.head())).take(MAX_MAKERS).collect(),
+            own_work,
+            signature: Vec::new(),
         }
     }
 

@@ -76,8 +76,8 @@ impl Ledger {
                     && self.counts_still(receipt)
             });
         }
-        self.passes(scope)
-            .any(|receipt| receipt.checker != maker || receipt.own_work >= OwnWork::Unavoidable)
+        let mut naming = self.passes(scope).filter(|it| it.makers.contains(&maker.head()));
+        naming.any(|receipt| receipt.checker != maker || receipt.own_work >= OwnWork::Unavoidable)
     }
 
     /// The receipts that found all of `scope` right.

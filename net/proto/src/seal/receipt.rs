@@ -10,6 +10,9 @@ use crate::{Hash, MachineKey, NodeId, RunPlan, ShardId};
 /// The bytes of a signature, at most.
 const MAX_SIGNATURE: usize = 128;
 
+/// The machines whose accounts one receipt settles, at most.
+pub(super) const MAX_MAKERS: usize = 32;
+
 /// The layers that a check recomputes. Each depth includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Depth {
@@ -184,6 +187,8 @@ pub struct Receipt {
     pub outcome: Outcome,
     /// The lowest result that differs, or the one whose dispute it is to decide.
     pub comparison: Option<Comparison>,
+    /// The machines whose first or last result it vouches for, by the first bytes of their keys.
+    pub makers: Vec<u64>,
     /// Whether the work was its own.
     pub own_work: OwnWork,
     /// Made by [`Signer::sign`].
@@ -197,6 +202,8 @@ impl Receipt {
         let number_of = |branch: Option<u16>| branch.map_or(u64::MAX, u64::from);
         let mut numbers = vec![self.number.into(), chapter, since, number_of(branch), self.basis];
         numbers.extend([depth as u64, self.outcome as u64, self.own_work as u64]);
+        numbers.push(self.makers.len() as u64);
+        numbers.extend(&self.makers);
         let mut hashes = vec![run.0, self.checker.0];
         if let Some(Comparison { claim, found, starts, is_direct, is_contested }) = self.comparison
         {
@@ -210,8 +217,15 @@ impl Receipt {
         Hash::of(&bytes)
     }
 
+    /// The receipt as this machine's, with its signature.
+    #[must_use]
+    pub fn signed(self, run: Hash, signer: &dyn Signer) -> Self {
+        let machine = signer.machine().unwrap_or(self.machine);
+        Self { machine, signature: signer.sign(self.statement(run)), ..self }
+    }
+
     pub(crate) fn is_bounded(&self) -> bool {
-        self.signature.len() <= MAX_SIGNATURE
+        self.signature.len() <= MAX_SIGNATURE && self.makers.len() <= MAX_MAKERS
     }
 }
 

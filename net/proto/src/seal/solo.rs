@@ -3,7 +3,7 @@
 //! Rule: each machine checks its own work, as a lone node does. Its first check takes in what the turn before has left open.
 
 use super::ledger::{Ledger, Page};
-use super::receipt::{Depth, Outcome, OwnWork, Receipt, Scope, Signer};
+use super::receipt::{Depth, OwnWork, Scope, Signer};
 use crate::{NodeId, RunPlan};
 
 /// One machine's turn at such a run.
@@ -74,19 +74,9 @@ impl SoloLedger {
 
     /// It has recomputed `scope` with equal bytes, and got the known answer right.
     pub fn passed(&mut self, scope: Scope, signer: &dyn Signer) {
-        let mut receipt = Receipt {
-            checker: self.me,
-            machine: signer.machine().unwrap_or(self.me.0),
-            number: self.ledger.counts().get(&self.me).copied().unwrap_or(0),
-            scope,
-            basis: self.ledger.tally().basis(scope.chapter),
-            outcome: Outcome::Equal,
-            comparison: None,
-            own_work: OwnWork::Alone,
-            signature: Vec::new(),
-        };
-        receipt.signature = signer.sign(receipt.statement(self.ledger.plan.run));
-        self.ledger.add(receipt, signer);
+        self.ledger.update_duties();
+        let receipt = self.ledger.next_receipt(self.me, scope, OwnWork::Alone, |_| true);
+        self.ledger.add(receipt.signed(self.ledger.plan.run, signer), signer);
         self.has_passed = true;
     }
 

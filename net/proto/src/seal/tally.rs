@@ -115,7 +115,7 @@ impl Tally {
         let mut basis = 0_u64;
         for discard in self.discards.iter().take_while(|discard| discard.chapter <= chapter) {
             let cause = match discard.cause {
-                Cause::Machine(machine) => Hash(machine.0).head(),
+                Cause::Machine(machine) => machine.head(),
                 Cause::Result(digest) => digest,
             };
             let numbers = [basis, discard.chapter, cause].map(u64::to_le_bytes);

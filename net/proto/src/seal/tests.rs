@@ -105,7 +105,6 @@ fn where_all_is_checked_no_trainer_passes_a_chapter_alone() {
 fn a_third_computation_decides() {
     for (votes, faulty, discarded) in [
         (vec![(A, "wrong")], None, None),
-        (vec![(A, "wrong"), (A, "wrong"), (B, "right")], None, None),
         (vec![(A, "wrong"), (C, "wrong")], Some(B), Some(40)),
         (vec![(A, "wrong"), (B, "wrong")], Some(B), Some(40)),
         (vec![(A, "wrong"), (C, "right")], None, None),
@@ -122,6 +121,26 @@ fn a_third_computation_decides() {
             open(&mut ledger).iter().any(|(why, _)| matches!(why, Reason::Dispute(_)));
         assert_eq!(is_disputed, faulty.is_none(), "{votes:?}");
     }
+}
+
+#[test]
+fn a_repeated_dissent_discards_a_result_unless_its_maker_insists() {
+    for (is_contested, discarded) in [(true, None), (false, Some(60))] {
+        let mut ledger = trained(plan());
+        let dissent = vote(A, "wrong", true);
+        let comparison = dissent.comparison.map(|it| Comparison { is_contested, ..it });
+        add(&mut ledger, dissent.clone());
+        add(&mut ledger, Receipt { comparison, ..dissent });
+        assert_eq!((ledger.take_discarded(), ledger.faulty().len()), (discarded, 0));
+    }
+}
+
+#[test]
+fn a_receipt_vouches_only_for_the_machines_that_it_names() {
+    let mut ledger = trained(plan());
+    let scope = Scope { since: 0, ..Scope::whole(99) };
+    add(&mut ledger, Receipt { makers: vec![A.head()], ..receipt(C, scope) });
+    assert_eq!(open(&mut ledger), [(Reason::First(B), 40), (Reason::Last(B), 60)]);
 }
 
 #[test]

@@ -42,14 +42,6 @@ enum Fitness {
     Spent,
 }
 
-/// This peer's turn at a duty.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Turn {
-    /// How long the duty must have been due.
-    pub(super) after_ms: u64,
-    pub(super) own_work: OwnWork,
-}
-
 /// A worker that could do a check.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Candidate {
@@ -76,9 +68,9 @@ pub(super) fn candidates(known: &Known) -> Vec<Candidate> {
 /// Whether a duty should be done now. A latest result waits until it is likely to be the last.
 pub(super) fn is_due(duty: &Duty, known: &Known) -> bool {
     // The machine that has found a difference would only find it again, before another could decide.
-    let is_dispute = |duty: &Duty| matches!(duty.reason, Reason::Dispute(_));
-    let mut disputes = known.ledger().duties().iter().take_while(|it| is_dispute(it));
-    if !is_dispute(duty) && disputes.any(|it| it.scope.includes(duty.scope)) {
+    let mut disputes = known.ledger().duties().iter().take_while(|it| it.is_dispute());
+    let overlaps = |it: &Duty| it.scope.includes(duty.scope) || duty.scope.includes(it.scope);
+    if !duty.is_dispute() && disputes.any(overlaps) {
         return false;
     }
 
@@ -97,22 +89,25 @@ pub(super) fn is_due(duty: &Duty, known: &Known) -> bool {
     is_over || is_gone || stale < tally.finished_chapters(plan)
 }
 
-/// This peer's turn; `None` if it has nothing to add.
-pub(super) fn turn(duty: &Duty, peers: &[Candidate], known: &Known) -> Option<Turn> {
-    let me = known.me();
-    let is_alone = peers.len() == 1;
-    let own_work = if !known.claims().has_maker(duty.scope, me) && duty.maker() != Some(me) {
+/// Whether this peer has made results of `duty`, and why it checks them.
+pub(super) fn own_work(duty: &Duty, known: &Known) -> OwnWork {
+    let is_maker = duty.maker() == Some(known.me());
+    if !is_maker && !known.claims().has_maker(duty.scope, known.me()) {
         OwnWork::Absent
-    } else if is_alone {
+    } else if candidates(known).len() == 1 {
         OwnWork::Alone
-    } else if duty.maker() == Some(me) {
+    } else if is_maker {
         OwnWork::Unavoidable
     } else {
         OwnWork::Included
-    };
+    }
+}
+
+/// How long `duty` must have been due until it is this peer's turn, ms; `None` if it has nothing to add.
+pub(super) fn turn_ms(duty: &Duty, peers: &[Candidate], known: &Known) -> Option<u64> {
+    let me = known.me();
     if duty.reason == Reason::Own || known.plan().is_private() {
-        let is_mine = duty.maker().is_none_or(|maker| maker == me);
-        return is_mine.then_some(Turn { after_ms: 0, own_work });
+        return duty.maker().is_none_or(|maker| maker == me).then_some(0);
     }
 
     let work = duty.scope.work(known.plan());
@@ -126,7 +121,7 @@ pub(super) fn turn(duty: &Duty, peers: &[Candidate], known: &Known) -> Option<Tu
         }));
 
     let mine = *ranks.iter().find(|(_, _, id)| *id == me)?;
-    if mine.0 == Fitness::Spent && !(is_alone && duty.reason == Reason::Sample) {
+    if mine.0 == Fitness::Spent && !(peers.len() == 1 && duty.reason == Reason::Sample) {
         return None;
     }
     let earlier = Vec::from_iter(ranks.iter().filter(|rank| **rank < mine));
@@ -135,12 +130,18 @@ pub(super) fn turn(duty: &Duty, peers: &[Candidate], known: &Known) -> Option<Tu
         place += OWN_WORK_TURNS;
     }
     let is_busy = |id| known.members().get(id).is_some_and(|member| member.is_checking);
+    // A repeated dissent counts against a silent maker, so one that is at work gets its time, however slow it is.
+    if let Reason::Dispute(comparison) = duty.reason
+        && mine.0 == Fitness::Slow
+        && is_busy(comparison.claim.by)
+    {
+        return None;
+    }
     // After the training, a second computation costs nothing.
     if !known.is_trained() && earlier.iter().any(|(_, _, id)| is_busy(*id)) {
         place *= BUSY_TURNS;
     }
-    let turn_ms = known.config().silent_ms.saturating_add(limit_ms);
-    Some(Turn { after_ms: turn_ms.saturating_mul(place), own_work })
+    Some(known.config().silent_ms.saturating_add(limit_ms).saturating_mul(place))
 }
 
 /// A delay that nobody would notice in this run.
@@ -227,6 +228,5 @@ pub(super) fn volunteers(chapter: u64, known: &Known) -> bool {
 /// Whether every worker has computed a disputed result twice, and got its own result both times.
 pub(super) fn is_deadlocked(duty: &Duty, known: &Known) -> bool {
     let mut peers = known.workers().map(|(id, _)| id).chain([known.me()]);
-    matches!(duty.reason, Reason::Dispute(_))
-        && peers.all(|id| fitness(duty, id, false, known) == Fitness::Spent)
+    duty.is_dispute() && peers.all(|id| fitness(duty, id, false, known) == Fitness::Spent)
 }

@@ -1,7 +1,7 @@
 //! Who is wrong, once two computations of a result differ.
 //!
 //! Rule: a verdict follows from the receipts alone, and no further receipt takes it back. So all peers reach the same
-//! verdicts, and one machine's word convicts nobody else.
+//! verdicts. One machine's word counts only against a maker that has let its turn pass.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,10 +33,6 @@ pub(super) struct Verdicts {
 }
 
 impl Verdicts {
-    pub(super) fn is_faulty(&self, machine: NodeId) -> bool {
-        self.faulty.contains(&machine)
-    }
-
     pub(super) fn faulty(&self) -> &BTreeSet<NodeId> {
         &self.faulty
     }
@@ -62,14 +58,18 @@ impl Verdicts {
         for Vote { machine, scope, comparison, .. } in votes.iter() {
             let mut backing =
                 votes.iter().filter(|other| other.comparison.found == comparison.found);
-            if comparison.differs() && !comparison.is_direct && backing.clone().count() > 1 {
+            if !comparison.differs() || backing.clone().count() < 2 {
+                continue;
+            }
+            let is_unanswered =
+                backing.clone().filter(|it| !it.comparison.is_contested).count() > 1;
+            if is_unanswered || !comparison.is_direct {
                 discards.push(Discard { chapter: scope.since, cause: Cause::Result(digest) });
-                // One machine's word counts only against a maker that has let its turn pass.
-                let counts = backing.clone().all(|it| !it.comparison.is_contested)
-                    || backing.any(|it| it.machine != *machine || it.checker == claim.by);
-                if scope.since == scope.chapter && counts {
-                    self.excused.insert((claim.by, digest));
-                }
+            }
+            let counts =
+                is_unanswered || backing.any(|it| it.machine != *machine || it.checker == claim.by);
+            if scope.since == scope.chapter && counts {
+                self.excused.insert((claim.by, digest));
             }
         }
         if self.excused.range((claim.by, 0)..=(claim.by, u64::MAX)).count() > MAX_EXCUSES {
@@ -87,9 +87,11 @@ impl Verdicts {
                     && confirming.any(|vote| vote.scope.since <= dissent.scope.since)
             };
             let dissent = votes.iter().find(|vote| {
-                vote.comparison.differs() && !self.is_faulty(vote.checker) && !is_refuted(vote)
+                vote.comparison.differs()
+                    && !self.faulty.contains(&vote.checker)
+                    && !is_refuted(vote)
             })?;
-            (!self.is_faulty(claim.by)).then_some((basis, dissent.scope, dissent.comparison))
+            (!self.faulty.contains(&claim.by)).then_some((basis, dissent.scope, dissent.comparison))
         })
     }
 

@@ -35,14 +35,14 @@ pub(crate) struct TimeShare {
 impl TimeShare {
     pub(crate) fn begin(rounds: u64, known: &Known) -> Self {
         let deadline = known.open_chapters().start + rounds * round_chapters(known);
-        Self { deadline, is_long: false, latest_task: None }
+        Self { deadline, ..Self::default() }
     }
 
     /// For the check of a sampled chapter. The seal waits for it, so near the run's end it is long at once.
     pub(crate) fn for_sample(chapter: u64, known: &Known) -> Self {
         let rounds = SAMPLE_ROUNDS * round_chapters(known);
         let deadline = (chapter + rounds).min(known.plan().chapters().saturating_sub(rounds));
-        Self { deadline, is_long: false, latest_task: None }
+        Self { deadline, ..Self::default() }
     }
 
     /// Notes whether the piece has proved long. A backlog shows at once that the pauses are too short.

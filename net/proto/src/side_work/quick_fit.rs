@@ -225,10 +225,7 @@ impl QuickFit {
                 out.hold(blob.hash);
                 out.release_all(self.files.result.replace(blob).map(|earlier| earlier.hash));
                 self.files.is_computed = news == FitNews::Computed(blob);
-                let config = known.config();
-                let others = (known.workers().count() as u64).max(1);
-                self.is_doubted |=
-                    is_drawn(config.audit_seed, Piece::Fit.number(), config.audit_percent, others);
+                self.is_doubted |= is_drawn(blob, known);
             }
             FitNews::Malformed => {
                 for holder in adopting.map(|blob| self.holders(blob, known)).unwrap_or_default() {
@@ -275,10 +272,11 @@ impl QuickFit {
     }
 }
 
-/// Draws privately whether side work is checked, with a chance of `percent` / `others` percent, however small that is.
-fn is_drawn(seed: u64, piece: u64, percent: u64, others: u64) -> bool {
-    let draw = Hash::of(&[seed.to_le_bytes(), piece.to_le_bytes()].concat()).head();
-    draw % 100 * others + draw / 100 % others < percent
+/// Whether this peer checks a result. The other workers share the percentage of audits, however small that makes it.
+fn is_drawn(result: BlobRef, known: &Known) -> bool {
+    let draw = Hash::of(&[known.me().0, result.hash.0].concat()).head();
+    let others = (known.workers().count() as u64).max(1);
+    draw % (100 * others) < known.config().audit_percent
 }
 
 /// Whether this peer should fetch a file now, which is to have so many `replicas`.

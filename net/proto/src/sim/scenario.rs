@@ -188,11 +188,10 @@ impl Scenario {
         Rc::clone(self.private.get(machine).unwrap_or(&self.mathematics))
     }
 
-    /// Timers and limits of one machine, which draws its audits by a seed of its own.
-    pub(crate) fn config_of(&self, machine: usize, what: &Machine) -> Config {
+    /// Timers and limits of one machine.
+    pub(crate) fn config_of(&self, what: &Machine) -> Config {
         let config = what.config.as_ref().unwrap_or(&self.config).clone();
-        let audit_seed = self.seed.wrapping_add(machine as u64);
-        Config { exit_when_done: self.config.exit_when_done, audit_seed, ..config }
+        Config { exit_when_done: self.config.exit_when_done, ..config }
     }
 
     /// The time for which one job, a scoring, can occupy the slowest worker's trainer, ms.

@@ -281,8 +281,8 @@ impl State {
         self.out.notify(Notice::PeerLeft { peer, role, goodbye });
     }
 
-    fn on_checked(&mut self, mut receipt: Receipt) {
-        receipt.signature = self.signer.sign(receipt.statement(self.known.plan().run));
+    fn on_checked(&mut self, receipt: Receipt) {
+        let receipt = receipt.signed(self.known.plan().run, &*self.signer);
         self.out.broadcast(Message::Receipt(Box::new(receipt.clone())));
         self.known.learn_receipt(receipt, &*self.signer);
         self.follow_verdicts();

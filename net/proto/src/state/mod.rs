@@ -16,9 +16,9 @@ use crate::jobs::Jobs;
 use crate::jobs::whole_chapters::WholeChapters;
 use crate::known::Known;
 use crate::lifecycle::completion::Completion;
-use crate::lifecycle::shutdown::may_stop;
+use crate::lifecycle::shutdown::{may_stop, nobody_waits};
 use crate::outbox::{Effect, Outbox};
-use crate::placement::Placer;
+use crate::placement::{Placer, pace, team};
 use crate::replication::checkpoint_eviction;
 use crate::replication::fetches::Fetcher;
 use crate::seal::checker::Checker;
@@ -27,8 +27,8 @@ use crate::side_work::quick_fit::{FitCommand, FitNews, QuickFit};
 use crate::side_work::scores::Scorer;
 use crate::timers::Timers;
 use crate::{
-    BlobRef, Config, Input, Message, NodeId, Output, Role, RunPlan, Seal, Signer, Snapshot, Time,
-    Unkeyed, WholeChapter,
+    BlobRef, Config, Input, Message, NodeId, Output, Pace, Role, RunPlan, ScorePart, Seal, Signer,
+    Snapshot, Time, Unkeyed, WholeChapter,
 };
 
 /// One peer's view of a run, and its share in it.
@@ -109,10 +109,15 @@ impl State {
         self.known.set_now(now);
         let revision = self.known.revision();
         let is_for_duty = self.is_for_duty(&input);
+        let is_message = matches!(input, Input::Received { .. });
 
         self.take_in(input);
         self.absorb();
-        if is_for_duty || self.known.revision() != revision || now >= self.next_wakeup() {
+        if self.known.revision() != revision {
+            // Messages and the cost of settling both grow with the room, so a large room's news is settled in batches.
+            self.timers.hasten(if is_message { self.known.members().round() - 1 } else { 0 });
+        }
+        if is_for_duty || now >= self.next_wakeup() {
             self.settle();
         } else if !self.timers.is_finished() && self.known.plan().is_by_chapter() {
             self.jobs.hand_out(&self.known, &mut self.out);
@@ -342,11 +347,10 @@ impl State {
 impl State {
     /// Whether every peer that wants the model has it.
     pub fn all_have_model(&self) -> bool {
-        crate::lifecycle::shutdown::nobody_waits(&self.known)
+        nobody_waits(&self.known)
     }
 
     /// For a shell without a trainer: checkpoints are fetched whole, and never made from changes.
-    #[doc(hidden)]
     pub fn disable_merging(&mut self) {
         self.known.disable_merging();
     }
@@ -357,7 +361,7 @@ impl State {
     }
 
     /// The parts of the last score that have arrived.
-    pub fn score_parts(&self) -> impl Iterator<Item = &crate::ScorePart> {
+    pub fn score_parts(&self) -> impl Iterator<Item = &ScorePart> {
         self.known.score_parts().into_iter().flat_map(|parts| parts.values())
     }
 
@@ -390,15 +394,12 @@ impl State {
     }
 
     /// The speeds of all workers, and why some are idle.
-    pub fn paces(&self) -> Vec<crate::Pace> {
-        crate::placement::pace::paces(&self.known)
+    pub fn paces(&self) -> Vec<Pace> {
+        pace::paces(&self.known)
     }
 
     /// From now on receipts are signed and verified with this key. Call it before any input.
     pub fn sign_with(&mut self, signer: Box<dyn Signer>) {
-        if let Some(machine) = signer.machine() {
-            self.known.set_machine(machine);
-        }
         self.signer = signer;
     }
 
@@ -414,20 +415,17 @@ impl State {
     }
 
     /// The run is complete only with a quick model, which peers fit from the file `inputs`.
-    #[doc(hidden)]
     pub fn expect_fit(&mut self, inputs: BlobRef) {
         let fit = self.quick_fit.insert(QuickFit::new(inputs));
         self.known.publish_fit(fit.view(&self.known));
     }
 
     /// The next command for the quick model's fit. Call it after each input.
-    #[doc(hidden)]
     pub fn take_fit_command(&mut self) -> Option<FitCommand> {
         self.quick_fit.as_mut()?.take_command()
     }
 
     /// Tells of the quick model's files. The resulting outputs come with those of the next input.
-    #[doc(hidden)]
     pub fn on_fit(&mut self, news: FitNews) {
         let Some(fit) = &mut self.quick_fit else { return };
         fit.on_news(news, &self.known, &mut self.out);
@@ -436,38 +434,32 @@ impl State {
     }
 
     /// Whether `peer` has the quick model or can make it, if the run needs one.
-    #[doc(hidden)]
     pub fn has_fit_files(&self, peer: NodeId) -> bool {
         self.quick_fit.is_none() || self.known.fit_files_of(peer).suffice()
     }
 
     /// Whether this peer's data set is still arriving.
-    #[doc(hidden)]
     pub fn set_downloading(&mut self, is_downloading: bool) {
         self.known.set_downloading(is_downloading);
     }
 
     /// Whether this peer trains alone, so that no other waits for the news of each result.
-    #[doc(hidden)]
     pub fn trains_alone(&self) -> bool {
-        crate::placement::team::trains_alone(&self.known)
+        team::trains_alone(&self.known)
     }
 
     /// From now on the shell calls [`Self::take_whole_chapter`] after each input.
-    #[doc(hidden)]
     pub fn allow_whole_chapters(&mut self) {
         self.whole_chapters.enable();
     }
 
     /// The chapter that the trainer is to train as a whole, once.
-    #[doc(hidden)]
     pub fn take_whole_chapter(&mut self) -> Option<WholeChapter> {
         self.whole_chapters.take()
     }
 
     /// Answers [`Self::take_whole_chapter`]. `ends` has each shard's checkpoint, which is in the store, with its mean
     /// loss in millionths, and is empty after a failure. A wakeup must follow.
-    #[doc(hidden)]
     pub fn on_whole_chapter(&mut self, ends: &[(BlobRef, u64)]) {
         self.whole_chapters.trained(ends, &self.known, &mut self.out);
     }

@@ -10,7 +10,7 @@ use crate::seal::parents_digest;
 use crate::{
     BatchRun, BlobRef, Change, Checkpoint, Config, Hash, Heartbeat, Input, Lease, NodeId, Notice,
     Outcome, Output, OwnWork, Page, Piece, Placement, Receipt, Role, RunPlan, Scope, Score,
-    ShardId, SideWork, Signer, Tally, Task, Term, Time, Unkeyed,
+    ShardId, SideWork, Tally, Task, Term, Time, Unkeyed,
 };
 
 pub(crate) const ME: NodeId = NodeId([1; 32]);
@@ -115,13 +115,14 @@ pub(crate) fn receipt(checker: NodeId, scope: Scope) -> Receipt {
         basis: 0,
         outcome: Outcome::Equal,
         comparison: None,
+        makers: Vec::from_iter([ME, A, B, C].map(|id| id.head())),
         own_work: OwnWork::Absent,
         signature: Vec::new(),
     }
 }
 
 pub(crate) fn signed(receipt: Receipt) -> Receipt {
-    Receipt { signature: Unkeyed.sign(receipt.statement(Hash([0; 32]))), ..receipt }
+    receipt.signed(Hash([0; 32]), &Unkeyed)
 }
 
 /// A ledger that covers the whole run, so that any checkpoint is accepted.

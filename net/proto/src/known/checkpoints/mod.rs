@@ -215,6 +215,11 @@ impl Checkpoints {
         self.shards.get(&shard).into_iter().flat_map(BTreeMap::values)
     }
 
+    pub(super) fn with_hash(&self, hash: Hash) -> impl Iterator<Item = &Entry> {
+        let all = self.shards.values().flat_map(BTreeMap::values);
+        all.filter(move |entry| entry.checkpoint.blob.hash == hash)
+    }
+
     pub(crate) fn latest(&self, shard: ShardId) -> Option<&Entry> {
         self.of(shard).next_back()
     }

@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::checks::{Claim, PieceChecks};
-use crate::{Hash, NodeId};
+use crate::{Hash, MAX_MEMBERS, NodeId};
 
 /// Who has which piece, and which results are audited. A piece is named by its hash.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ impl Helper {
 
 impl PieceLeases {
     /// The most helpers at once: as many as a run has members.
-    pub const MAX_HELPERS: usize = crate::MAX_MEMBERS;
+    pub const MAX_HELPERS: usize = MAX_MEMBERS;
     /// Pieces for each helper. They keep it busy while the owner computes one.
     pub const MAX_LEASES: usize = 6;
     /// After this many helpers were expelled, no further one is admitted.
@@ -139,7 +139,6 @@ impl PieceLeases {
     }
 
     /// Draws which of a piece's `photos` are audited.
-    #[doc(hidden)]
     pub fn draw_audits(&self, piece: Hash, photos: usize, at_least_one: bool) -> Vec<usize> {
         let draw = |photo: &usize| {
             Hash::of(&[&piece.0[..], &self.seed.to_le_bytes(), &photo.to_le_bytes()].concat())
@@ -159,15 +158,7 @@ impl PieceLeases {
         self.orphans.pop()
     }
 
-    /// Takes back the piece that would be done last. `None` when no piece is left.
-    pub fn reclaim(&mut self) -> Option<Hash> {
-        self.take_orphan().or_else(|| {
-            self.helpers.values_mut().max_by_key(|helper| helper.pieces.len())?.pieces.pop()
-        })
-    }
-
     /// Takes back the queued piece that would be done last, but leaves each helper the piece that it is computing.
-    #[doc(hidden)]
     pub fn reclaim_queued(&mut self) -> Option<Hash> {
         self.take_orphan().or_else(|| {
             let with_queue = self.helpers.values_mut().filter(|helper| helper.pieces.len() > 1);
@@ -176,7 +167,6 @@ impl PieceLeases {
     }
 
     /// Work stealing: a helper that is about to run dry takes a piece from the longest queue of those that are no faster.
-    #[doc(hidden)]
     pub fn steal_for(&mut self, node: NodeId) {
         let Some(mut thief) = self.helpers.remove(&node) else { return };
         if thief.pieces.len() <= 1 {
@@ -193,14 +183,12 @@ impl PieceLeases {
     }
 
     /// The piece that the slowest helper is computing.
-    #[doc(hidden)]
     pub fn straggler(&self) -> Option<Hash> {
         let busy = self.helpers.values().filter(|helper| !helper.pieces.is_empty());
         busy.min_by_key(|helper| helper.delivered)?.pieces.first().copied()
     }
 
     /// Forgets a piece that the owner has computed first.
-    #[doc(hidden)]
     pub fn cancel(&mut self, piece: Hash) {
         let lists = self.helpers.values_mut().map(|helper| &mut helper.pieces);
         for list in lists.chain([&mut self.orphans]) {
@@ -251,7 +239,8 @@ mod tests {
                 );
                 assert!(leases.leases().all(|(node, _)| !leases.expelled.contains(&node)));
             }
-            while let Some(left) = leases.reclaim() {
+            while let Some(left) = leases.reclaim_queued().or_else(|| leases.straggler()) {
+                leases.cancel(left);
                 assert!(open.remove(&left), "seed {seed}");
             }
             assert!(open.is_empty(), "seed {seed}");

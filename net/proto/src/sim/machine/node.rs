@@ -95,7 +95,7 @@ impl Node {
         let id = NodeId(key);
         let clock = rng.below(1_000_000);
 
-        let config = scenario.config_of(machine, what);
+        let config = scenario.config_of(what);
         let own = on_clock(now, clock, what.clock_rate);
         let mathematics = scenario.mathematics_of(machine);
         let branch_bytes =

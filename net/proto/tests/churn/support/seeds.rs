@@ -45,9 +45,15 @@ const REGRESSIONS: &[(&str, &[u64])] = &[
         &[5_009_854_615, 5_009_854_689, 6_702_875_477, 6_702_875_493, 7_588_807_286],
     ),
     ("bluffs_are_found_in_every_placement", &[8_057_068_886, 8_057_068_888]),
-    ("a_short_first_chapter_catches_peers_that_train_nothing", &[8_099_631_029]),
+    (
+        "a_short_first_chapter_catches_peers_that_train_nothing",
+        &[6_980_125_097, 6_980_125_293, 8_099_631_029],
+    ),
     ("observers_get_the_model", &[7_094_427_642]),
-    ("peers_that_train_nothing_spoil_nothing", &[4_641_052_914, 7_446_406_397]),
+    (
+        "peers_that_train_nothing_spoil_nothing",
+        &[4_641_052_914, 5_053_111_492, 5_053_111_567, 7_446_406_397],
+    ),
 ];
 
 #[expect(clippy::disallowed_methods, reason = "the environment names the seeds")]
