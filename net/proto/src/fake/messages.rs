@@ -146,15 +146,14 @@ impl Bytes<'_> {
             is_direct: self.bit(),
             is_contested: false,
         };
-        let outcomes =
-            [Outcome::Equal, Outcome::Incomplete, Outcome::Different, Outcome::WrongAnswer];
+        let outcomes = [Outcome::Equal, Outcome::Different, Outcome::WrongAnswer];
         let mut receipt = Receipt {
             checker: self.peer(),
             machine: self.peer().0,
             number: (self.byte() % 2).into(),
             scope: self.scope(),
             basis: 0,
-            outcome: outcomes[usize::from(self.byte() % 4)],
+            outcome: outcomes[usize::from(self.byte()) % outcomes.len()],
             comparison: self.bit().then_some(comparison),
             makers: Vec::new(),
             own_work: OwnWork::Absent,

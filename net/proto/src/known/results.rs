@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 
 use super::Known;
-use super::checkpoints::Learned;
 use super::provenance::MAX_CELLS;
 use crate::outbox::Outbox;
 use crate::side_work::scores::total;
@@ -52,8 +51,9 @@ impl Known {
 
     fn learn(&mut self, checkpoint: Checkpoint, holder: NodeId, out: &mut Outbox) {
         self.remove_rival(&checkpoint, out);
-        let learned = self.checkpoints.learn(checkpoint, holder);
-        self.on_learned(learned, checkpoint, out);
+        if self.checkpoints.learn(checkpoint, holder) {
+            self.on_learned(checkpoint, out);
+        }
     }
 
     /// Accepts a checkpoint found in the store at start, if it belongs to the run.
@@ -92,8 +92,9 @@ impl Known {
         self.is_newcomer &= checkpoint.by != self.me;
         self.enter_checkpoint(&checkpoint, out);
 
-        let learned = self.checkpoints.learn_own(checkpoint, self.me);
-        self.on_learned(learned, checkpoint, out);
+        if self.checkpoints.learn_own(checkpoint, self.me) {
+            self.on_learned(checkpoint, out);
+        }
         out.release_all(before);
         if before != Some(blob.hash) {
             out.push(Output::Keep(checkpoint));
@@ -198,11 +199,7 @@ impl Known {
         }
     }
 
-    fn on_learned(&mut self, learned: Learned, checkpoint: Checkpoint, out: &mut Outbox) {
-        if learned != Learned::New {
-            return;
-        }
-
+    fn on_learned(&mut self, checkpoint: Checkpoint, out: &mut Outbox) {
         let Checkpoint { shard, by, .. } = checkpoint;
         let chapter = self.plan.chapter_ending(checkpoint.step);
         if self.plan.is_private() {

@@ -166,12 +166,14 @@ impl Checker {
         let kept = end.saturating_sub(plan.chapter_of(known.history_steps()));
         (self.next_idle.max(kept)..end).find_map(|chapter| {
             let scope = Scope::whole(chapter);
+            let duty = Duty { reason: Reason::Idle, scope };
             let is_open = known.ledger().passes(scope).next().is_none()
                 && known.claims().has_all(scope, plan)
+                && turns::is_due(&duty, known)
                 && turns::volunteers(chapter, known);
             let work = Work::with_starts(scope, known).filter(|_| is_open)?;
             self.next_idle = chapter + 1;
-            Some(Job { duty: Duty { reason: Reason::Idle, scope }, work, number: None })
+            Some(Job { duty, work, number: None })
         })
     }
 

@@ -152,13 +152,7 @@ impl Work {
         let differs = difference.is_some() || decision.is_some_and(|it| it.differs());
         let is_compared =
             known.plan().is_private() || known.claims().has_all(self.scope, known.plan());
-        let outcome = if differs {
-            Outcome::Different
-        } else if !is_compared {
-            Outcome::Incomplete
-        } else {
-            Outcome::Equal
-        };
+        let outcome = if is_compared && !differs { Outcome::Equal } else { Outcome::Different };
         (outcome, decision.or(difference))
     }
 

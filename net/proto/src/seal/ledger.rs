@@ -210,7 +210,7 @@ impl Ledger {
                 let key = (since == chapter).then_some(chapter);
                 self.passed.entry(key).or_default().push(self.receipts.len());
             }
-            Outcome::Incomplete | Outcome::Different => {}
+            Outcome::Different => {}
             Outcome::WrongAnswer => self.verdicts.convict(receipt.checker),
         }
         for discard in self.verdicts.add(&receipt) {

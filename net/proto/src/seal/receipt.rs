@@ -149,9 +149,7 @@ impl Comparison {
 pub enum Outcome {
     /// All results have equal bytes.
     Equal,
-    /// No result differs, but some are unknown to the checking machine.
-    Incomplete,
-    /// A result differs.
+    /// A result differs, or is unknown to the checking machine.
     Different,
     /// The checking machine got the known answer wrong.
     WrongAnswer,

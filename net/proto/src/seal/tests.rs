@@ -124,8 +124,8 @@ fn a_third_computation_decides() {
 }
 
 #[test]
-fn a_repeated_dissent_discards_a_result_unless_its_maker_insists() {
-    for (is_contested, discarded) in [(true, None), (false, Some(60))] {
+fn a_repeated_dissent_discards_all_work_unless_the_maker_insists() {
+    for (is_contested, discarded) in [(true, None), (false, Some(0))] {
         let mut ledger = trained(plan());
         let dissent = vote(A, "wrong", true);
         let comparison = dissent.comparison.map(|it| Comparison { is_contested, ..it });

@@ -69,7 +69,8 @@ pub(super) fn candidates(known: &Known) -> Vec<Candidate> {
 pub(super) fn is_due(duty: &Duty, known: &Known) -> bool {
     // The machine that has found a difference would only find it again, before another could decide.
     let mut disputes = known.ledger().duties().iter().take_while(|it| it.is_dispute());
-    let overlaps = |it: &Duty| it.scope.includes(duty.scope) || duty.scope.includes(it.scope);
+    let overlaps =
+        |it: &Duty| it.scope.since <= duty.scope.chapter && duty.scope.since <= it.scope.chapter;
     if !duty.is_dispute() && disputes.any(overlaps) {
         return false;
     }
@@ -126,7 +127,7 @@ pub(super) fn turn_ms(duty: &Duty, peers: &[Candidate], known: &Known) -> Option
     }
     let earlier = Vec::from_iter(ranks.iter().filter(|rank| **rank < mine));
     let mut place = earlier.len() as u64;
-    if mine.0 == Fitness::Involved && earlier.iter().any(|rank| rank.0 < Fitness::Involved) {
+    if mine.0 >= Fitness::Involved && earlier.iter().any(|rank| rank.0 < Fitness::Involved) {
         place += OWN_WORK_TURNS;
     }
     let is_busy = |id| known.members().get(id).is_some_and(|member| member.is_checking);

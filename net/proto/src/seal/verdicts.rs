@@ -55,16 +55,23 @@ impl Verdicts {
         let name = [&claim.hash.0[..], &claim.by.0, &basis.to_le_bytes()].concat();
         let digest = Hash::of(&name).head();
         let mut discards = Vec::new();
-        for Vote { machine, scope, comparison, .. } in votes.iter() {
+        for Vote { checker, machine, scope, comparison, .. } in votes.iter() {
             let mut backing =
                 votes.iter().filter(|other| other.comparison.found == comparison.found);
             if !comparison.differs() || backing.clone().count() < 2 {
                 continue;
             }
+            let uncontested = backing.clone().filter(|it| !it.comparison.is_contested);
+            // A checker repeats its dissent only after the maker's turn.
             let is_unanswered =
-                backing.clone().filter(|it| !it.comparison.is_contested).count() > 1;
-            if is_unanswered || !comparison.is_direct {
-                discards.push(Discard { chapter: scope.since, cause: Cause::Result(digest) });
+                uncontested.filter(|it| !comparison.is_direct || it.checker == *checker).count()
+                    > 1;
+            let cause = Cause::Result(digest);
+            if !comparison.is_direct {
+                discards.push(Discard { chapter: scope.since, cause });
+            } else if is_unanswered {
+                // The maker has probably erred, and receipts do not tell where its work began.
+                discards.push(Discard { chapter: 0, cause });
             }
             let counts =
                 is_unanswered || backing.any(|it| it.machine != *machine || it.checker == claim.by);

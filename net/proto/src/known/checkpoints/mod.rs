@@ -19,17 +19,6 @@ pub(crate) struct Entry {
     pub(crate) announcer: NodeId,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Learned {
-    New,
-    /// The checkpoint was known; the holder may be new.
-    Known,
-    /// Another checkpoint of the same shard and step is known.
-    Conflict,
-    /// These bytes failed to decode before.
-    Unreadable,
-}
-
 /// A checkpoint whose blob did not decode.
 #[derive(Debug, PartialEq, Eq)]
 struct Unreadable {
@@ -78,29 +67,30 @@ impl Checkpoints {
         self.shards.get_mut(&checkpoint.shard)?.remove(&checkpoint.step)
     }
 
-    pub(crate) fn learn(&mut self, checkpoint: Checkpoint, holder: NodeId) -> Learned {
+    /// Returns whether the cell is new. A rival of a known checkpoint is ignored.
+    pub(crate) fn learn(&mut self, checkpoint: Checkpoint, holder: NodeId) -> bool {
         if self.is_unreadable(&checkpoint) {
-            return Learned::Unreadable;
+            return false;
         }
         let shard = self.shards.entry(checkpoint.shard).or_default();
         match shard.get_mut(&checkpoint.step) {
-            Some(entry) if entry.checkpoint.blob != checkpoint.blob => Learned::Conflict,
+            Some(entry) if entry.checkpoint.blob != checkpoint.blob => false,
             Some(entry) => {
                 self.updates += u64::from(entry.holders.insert(holder));
-                Learned::Known
+                false
             }
             None => {
                 let holders = BTreeSet::from([holder]);
                 let entry = Entry { checkpoint, holders, announcer: holder };
                 shard.insert(checkpoint.step, entry);
                 self.updates += 1;
-                Learned::New
+                true
             }
         }
     }
 
     /// A checkpoint computed here overrides any announced one.
-    pub(crate) fn learn_own(&mut self, checkpoint: Checkpoint, me: NodeId) -> Learned {
+    pub(crate) fn learn_own(&mut self, checkpoint: Checkpoint, me: NodeId) -> bool {
         self.unreadable.retain(|unreadable| unreadable.hash != checkpoint.blob.hash);
         let shard = self.shards.entry(checkpoint.shard).or_default();
         if shard.get(&checkpoint.step).is_some_and(|entry| entry.checkpoint.blob != checkpoint.blob)

@@ -14,8 +14,8 @@ fn checkpoint(step: u64, byte: u8) -> Checkpoint {
 #[test]
 fn copies_make_a_checkpoint_stable_and_their_loss_unmakes_it() {
     let mut known = Checkpoints::default();
-    assert_eq!(known.learn(checkpoint(10, 1), A), Learned::New);
-    assert_eq!(known.learn(checkpoint(10, 1), B), Learned::Known);
+    assert!(known.learn(checkpoint(10, 1), A));
+    assert!(!known.learn(checkpoint(10, 1), B));
     known.learn(checkpoint(20, 2), A);
     assert_eq!(known.stable(ShardId(0), 2), 10);
     assert_eq!(known.stable(ShardId(0), 1), 20);
@@ -30,7 +30,7 @@ fn copies_make_a_checkpoint_stable_and_their_loss_unmakes_it() {
 fn a_second_version_of_a_checkpoint_is_a_conflict() {
     let mut known = Checkpoints::default();
     known.learn(checkpoint(10, 1), A);
-    assert_eq!(known.learn(checkpoint(10, 9), B), Learned::Conflict);
+    assert!(!known.learn(checkpoint(10, 9), B));
     assert_eq!(known.at(ShardId(0), 10).map(|entry| entry.holders.len()), Some(1));
 }
 
@@ -59,11 +59,11 @@ fn an_invalid_checkpoint_is_only_learned_again_if_made_here() {
     known.learn(checkpoint(10, 1), B);
     known.distrust(ShardId(0), 10);
     assert!(known.latest(ShardId(0)).is_none());
-    assert_eq!(known.learn(checkpoint(10, 1), B), Learned::Unreadable);
+    assert!(!known.learn(checkpoint(10, 1), B));
     // Announcing a blob for the wrong step does not harm the right one.
-    assert_eq!(known.learn(checkpoint(5, 1), B), Learned::New);
+    assert!(known.learn(checkpoint(5, 1), B));
     known.learn(checkpoint(10, 2), B);
-    assert_eq!(known.learn_own(checkpoint(10, 1), A), Learned::New);
+    assert!(known.learn_own(checkpoint(10, 1), A));
     assert_eq!(known.at(ShardId(0), 10).map(|entry| entry.holders.len()), Some(1));
 }
 
@@ -89,10 +89,10 @@ fn an_unreadable_checkpoint_can_be_forgiven() {
     known.distrust(ShardId(0), 20);
     assert!(known.has_unreadable_from(10) && !known.has_unreadable_from(11));
     known.forgive(ShardId(1));
-    assert_eq!(known.learn(checkpoint(10, 1), B), Learned::Unreadable);
+    assert!(!known.learn(checkpoint(10, 1), B));
     known.forgive(ShardId(0));
     assert!(!known.has_unreadable_from(0));
-    assert_eq!(known.learn(checkpoint(10, 1), B), Learned::New);
+    assert!(known.learn(checkpoint(10, 1), B));
 }
 
 #[test]
@@ -103,8 +103,8 @@ fn only_so_many_unreadable_blobs_are_remembered() {
         known.distrust(ShardId(0), step);
     }
     assert_eq!(known.unreadable.len(), MAX_UNREADABLE);
-    assert_eq!(known.learn(checkpoint(1, 1), B), Learned::New, "the oldest is forgotten");
-    assert_eq!(known.learn(checkpoint(2, 1), B), Learned::Unreadable);
+    assert!(known.learn(checkpoint(1, 1), B), "the oldest is forgotten");
+    assert!(!known.learn(checkpoint(2, 1), B));
 }
 
 #[test]

@@ -173,11 +173,8 @@ fn checkpoints_are_fetched_for_a_waiting_scorer() {
         let (mut scene, mut fetcher) = scene(plan.clone());
         scene.learn(A, [checkpoint(0, 20), checkpoint(0, 30)]);
         scene.known.learn_score(crate::testing::score(1), &mut scene.out);
-        let scoring = ScoringView {
-            evaluating: Some(crate::Piece::Score(1)),
-            under_way,
-            ..ScoringView::default()
-        };
+        let scoring =
+            ScoringView { evaluating: Some(Piece::Score(1)), under_way, ..ScoringView::default() };
         scene.known.publish_scoring(scoring);
         let asked = asked(&mut scene, &mut fetcher);
         assert_eq!(asked.contains(&(checkpoint(0, 20).blob, A)), fetches, "{asked:?}");
