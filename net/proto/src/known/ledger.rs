@@ -70,6 +70,10 @@ impl Known {
         !self.only_listens() && !self.workers().any(|(id, _)| id == maker)
     }
 
+    pub(crate) fn is_checking(&self, peer: NodeId) -> bool {
+        self.members.get(peer).is_some_and(|member| member.is_checking)
+    }
+
     /// Whether the run may rest on a result that a check under way could prove wrong.
     pub(crate) fn awaits_verdict(&self) -> bool {
         self.open_duties().any(|duty| match duty.reason {

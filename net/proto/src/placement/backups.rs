@@ -256,7 +256,7 @@ impl Awaited {
         // Side work may take every second turn, and so may a check.
         let takes_turns = known.has_long_side_work(owner.id)
             || known.awaits_verdict()
-            || known.members().get(owner.id).is_some_and(|member| member.is_checking);
+            || known.is_checking(owner.id);
         let tolerance = if takes_turns { 2 * TOLERANCE } else { TOLERANCE };
         known.now().since(self.since).saturating_sub(LATENCY_MS) / tolerance
             > self.announced_ms(known, owner)

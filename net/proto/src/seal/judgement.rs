@@ -113,8 +113,9 @@ impl Work {
         let starts = hashes.fold(0, parents_digest);
         let mut results = made.results.clone();
         results.sort_by_key(|(shard, branch, _)| (branch.is_none(), *shard, *branch));
-        let is_contested =
-            |claim: Claim| known.ledger().computations(claim.by, self.scope.chapter, claim) > 1;
+        let is_confirmed = |claim| {
+            known.ledger().votes(self.scope.chapter, claim).any(|it| !it.comparison.differs())
+        };
         let mut difference = None;
         let mut decision = None;
         for (shard, branch, found) in results {
@@ -122,7 +123,7 @@ impl Work {
                 && (first.claim.shard, first.claim.branch) == (shard, branch)
             {
                 let is_direct = first.is_direct && first.starts == starts;
-                let is_contested = is_contested(first.claim);
+                let is_contested = is_confirmed(first.claim) || known.is_checking(first.claim.by);
                 decision = Some(Comparison { found, starts, is_direct, is_contested, ..first });
             }
 
@@ -137,7 +138,7 @@ impl Work {
                     is_direct || at == 0 || self.scope.since == 0 || duty.maker() == Some(claim.by)
                 };
                 if counts {
-                    let is_contested = is_contested(claim);
+                    let is_contested = is_confirmed(claim);
                     difference.get_or_insert(Comparison {
                         claim,
                         found,

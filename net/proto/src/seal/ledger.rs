@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::duty::Duty;
 use super::receipt::{Claim, Comparison, MAX_MAKERS, Outcome, OwnWork, Receipt, Scope, Signer};
 use super::tally::{ALL, Account, Cause, Discard, Tally};
-use super::verdicts::Verdicts;
+use super::verdicts::{Verdicts, Vote};
 use crate::{Hash, MAX_MEMBERS, NodeId, RunPlan, ShardId};
 
 /// Receipts in one message.
@@ -301,8 +301,8 @@ impl Ledger {
         })
     }
 
-    /// How often `machine` has computed a disputed result of `chapter`.
-    pub(super) fn computations(&self, machine: NodeId, chapter: u64, claim: Claim) -> usize {
-        self.verdicts.computations(machine, (chapter, self.tally.basis(chapter), claim))
+    /// The recomputations of a disputed result of `chapter`.
+    pub(super) fn votes(&self, chapter: u64, claim: Claim) -> impl Iterator<Item = &Vote> {
+        self.verdicts.votes((chapter, self.tally.basis(chapter), claim))
     }
 }

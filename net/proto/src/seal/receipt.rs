@@ -134,7 +134,7 @@ pub struct Comparison {
     pub starts: u64,
     /// Whether the check had the maker's inputs, so that a difference is the fault of one of the two.
     pub is_direct: bool,
-    /// Whether the maker had repeated its result by then.
+    /// Whether any machine had confirmed the result by then, or its maker was at work on an answer.
     pub is_contested: bool,
 }
 

@@ -130,16 +130,15 @@ pub(super) fn turn_ms(duty: &Duty, peers: &[Candidate], known: &Known) -> Option
     if mine.0 >= Fitness::Involved && earlier.iter().any(|rank| rank.0 < Fitness::Involved) {
         place += OWN_WORK_TURNS;
     }
-    let is_busy = |id| known.members().get(id).is_some_and(|member| member.is_checking);
     // A repeated dissent counts against a silent maker, so one that is at work gets its time, however slow it is.
     if let Reason::Dispute(comparison) = duty.reason
         && mine.0 == Fitness::Slow
-        && is_busy(comparison.claim.by)
+        && known.is_checking(comparison.claim.by)
     {
         return None;
     }
     // After the training, a second computation costs nothing.
-    if !known.is_trained() && earlier.iter().any(|(_, _, id)| is_busy(*id)) {
+    if !known.is_trained() && earlier.iter().any(|(_, _, id)| known.is_checking(*id)) {
         place *= BUSY_TURNS;
     }
     Some(known.config().silent_ms.saturating_add(limit_ms).saturating_mul(place))
@@ -155,12 +154,14 @@ fn slack_ms(speed: u64, known: &Known) -> u64 {
 fn fitness(duty: &Duty, id: NodeId, is_slow: bool, known: &Known) -> Fitness {
     let ledger = known.ledger();
     if let Reason::Dispute(comparison) = duty.reason {
-        return match ledger.computations(id, duty.scope.chapter, comparison.claim) {
+        let is_maker = id == comparison.claim.by;
+        let own = ledger.votes(duty.scope.chapter, comparison.claim).filter(|it| it.checker == id);
+        return match own.count() + usize::from(is_maker) {
             0 if is_slow => Fitness::Trainer,
             0 => Fitness::Spare,
             MAX_COMPUTATIONS.. => Fitness::Spent,
             // Its maker may contradict itself, which says more than a repeated dissent.
-            _ if id == comparison.claim.by => Fitness::Involved,
+            _ if is_maker => Fitness::Involved,
             _ => Fitness::Slow,
         };
     }

@@ -1,7 +1,7 @@
 //! Who is wrong, once two computations of a result differ.
 //!
 //! Rule: a verdict follows from the receipts alone, and no further receipt takes it back. So all peers reach the same
-//! verdicts. One machine's word counts only against a maker that has let its turn pass.
+//! verdicts. One machine's word counts only against a result that nobody defends.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,11 +14,11 @@ const MAX_EXCUSES: usize = 1;
 
 /// One recomputation of a disputed result.
 #[derive(Clone, Copy, Debug)]
-struct Vote {
-    checker: NodeId,
+pub(super) struct Vote {
+    pub(super) checker: NodeId,
     machine: MachineKey,
     scope: Scope,
-    comparison: Comparison,
+    pub(super) comparison: Comparison,
 }
 
 /// A result, by chapter and basis.
@@ -102,10 +102,8 @@ impl Verdicts {
         })
     }
 
-    /// How often `machine` has computed a disputed result.
-    pub(super) fn computations(&self, machine: NodeId, subject: Subject) -> usize {
-        let votes = self.votes.get(&subject).into_iter().flatten();
-        votes.filter(|vote| vote.checker == machine).count() + usize::from(subject.2.by == machine)
+    pub(super) fn votes(&self, subject: Subject) -> impl Iterator<Item = &Vote> {
+        self.votes.get(&subject).into_iter().flatten()
     }
 }
 

@@ -49,6 +49,7 @@ const REGRESSIONS: &[(&str, &[u64])] = &[
         "a_short_first_chapter_catches_peers_that_train_nothing",
         &[6_980_125_097, 6_980_125_293, 8_099_631_029],
     ),
+    ("a_third_machine_decides_against_a_faulty_checker", &[5_594_436_599]),
     ("observers_get_the_model", &[7_094_427_642]),
     (
         "peers_that_train_nothing_spoil_nothing",
