@@ -61,6 +61,8 @@ pub struct Config {
     /// The percentage of chapters that are recomputed, besides each machine's first and last result. The highest
     /// of all workers holds.
     pub audit_percent: u64,
+    /// The secret seed for drawing side work to audit.
+    pub audit_seed: u64,
 }
 
 /// Beyond this many peers heartbeats slow down, because in a small room all hear each one.
@@ -118,6 +120,7 @@ impl Default for Config {
             settle_ms: 5_000,
             exit_when_done: false,
             audit_percent: 0,
+            audit_seed: 0,
         }
     }
 }

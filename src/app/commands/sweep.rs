@@ -26,6 +26,7 @@ use crate::{
     },
     job::{Job, Sweep, Venue, fit_grid},
     node::{Network, joining::network::Online},
+    system::private_seed,
     text::duration,
     train::{config::vary::read_sweep, prepare::dry_run::dry_run},
 };
@@ -117,7 +118,7 @@ fn go_online(
     on_leaving_room(&network.room, || ());
     network.name = node.node_name.clone().unwrap_or(network.name);
     let online = Online::start(Env::process(), &network)?;
-    Ok((network, protocol, online))
+    Ok((network, ffp2p_proto::Config { audit_seed: private_seed(), ..protocol }, online))
 }
 
 /// Takes each run through a dry run. Also returns notes on the combinations that had to change.

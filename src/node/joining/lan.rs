@@ -32,7 +32,7 @@ use crate::{
             opening::OpenStore,
         },
     },
-    system::{control::JobControl, naming::host_name},
+    system::{control::JobControl, naming::host_name, private_seed},
     train::config::{
         RunConfig,
         repeated::entry_for,
@@ -318,6 +318,7 @@ impl Lan {
         let mut settings = Settings { name, durability, ..Settings::default() };
         settings.threads = self.threads.unwrap_or_else(|| env.threads());
         settings.config.audit_percent = AUDIT_PERCENT;
+        settings.config.audit_seed = private_seed();
         settings.config.on_disk = disk.is_some();
         settings.disk = disk;
         Ok(Node::launch(env, run.into(), network, settings, Box::new(sink)).await?)

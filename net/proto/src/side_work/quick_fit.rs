@@ -225,7 +225,7 @@ impl QuickFit {
                 out.hold(blob.hash);
                 out.release_all(self.files.result.replace(blob).map(|earlier| earlier.hash));
                 self.files.is_computed = news == FitNews::Computed(blob);
-                self.is_doubted |= is_drawn(blob, known);
+                self.is_doubted |= is_drawn(known);
             }
             FitNews::Malformed => {
                 for holder in adopting.map(|blob| self.holders(blob, known)).unwrap_or_default() {
@@ -272,9 +272,9 @@ impl QuickFit {
     }
 }
 
-/// Whether this peer checks a result. The other workers share the percentage of audits, however small that makes it.
-fn is_drawn(result: BlobRef, known: &Known) -> bool {
-    let draw = Hash::of(&[known.me().0, result.hash.0].concat()).head();
+/// Draws privately whether this peer checks the result. The other workers share the percentage, however small that makes it.
+fn is_drawn(known: &Known) -> bool {
+    let draw = Hash::of(&known.config().audit_seed.to_le_bytes()).head();
     let others = (known.workers().count() as u64).max(1);
     draw % (100 * others) < known.config().audit_percent
 }

@@ -19,8 +19,8 @@ fn made(name: &str) -> FitFiles {
 }
 
 impl Peer {
-    fn new(audit_percent: u64) -> Self {
-        let config = Config { audit_percent, ..Config::default() };
+    fn new(audit_percent: u64, audit_seed: u64) -> Self {
+        let config = Config { audit_percent, audit_seed, ..Config::default() };
         Self {
             scene: Scene::with(Role::Worker, by_chapter(chain(2, 100, 10)), config),
             fit: QuickFit::new(blob("inputs")),
@@ -63,7 +63,7 @@ impl Peer {
 
 #[test]
 fn a_helper_copies_the_inputs_and_fits_when_the_first_machine_dies() {
-    let mut peer = Peer::new(1);
+    let mut peer = Peer::new(1, 0);
     peer.hear(A, with_inputs(), Some(Piece::Fit));
     assert_eq!(peer.run(), with_inputs());
     peer.scene.known.depart(A);
@@ -72,7 +72,7 @@ fn a_helper_copies_the_inputs_and_fits_when_the_first_machine_dies() {
 
 #[test]
 fn a_lease_that_never_ends_costs_one_turn_after_the_training() {
-    let mut peer = Peer::new(1);
+    let mut peer = Peer::new(1, 0);
     peer.hear(A, with_inputs(), Some(Piece::Fit));
     peer.run();
     peer.scene.wait(3_600_000);
@@ -86,7 +86,7 @@ fn a_lease_that_never_ends_costs_one_turn_after_the_training() {
 fn a_false_result_falls_to_a_dispute_or_to_the_end_of_the_run() {
     let causes: [fn(&mut Peer); 2] = [|peer| peer.hear(B, made("true"), None), Peer::end_training];
     for cause in causes {
-        let mut peer = Peer::new(1);
+        let mut peer = Peer::new(1, 0);
         peer.hear(A, made("false"), None);
         assert_eq!(peer.run().result, Some(blob("false")));
         cause(&mut peer);
@@ -100,8 +100,8 @@ fn a_false_result_falls_to_a_dispute_or_to_the_end_of_the_run() {
 fn a_checked_maker_is_audited_as_often_as_asked() {
     let audits = |percent| {
         let is_audited = |seed: &u64| {
-            let mut peer = Peer::new(percent);
-            peer.hear(A, made(&seed.to_string()), None);
+            let mut peer = Peer::new(percent, *seed);
+            peer.hear(A, made("true"), None);
             peer.end_training();
             peer.scene.pass(Scope::whole(9));
             peer.run().is_computed
@@ -114,7 +114,7 @@ fn a_checked_maker_is_audited_as_often_as_asked() {
 
 #[test]
 fn the_machine_with_the_photos_takes_no_other_result() {
-    let mut peer = Peer::new(0);
+    let mut peer = Peer::new(0, 0);
     peer.fit.on_news(FitNews::Inputs { are_own: true }, &peer.scene.known, &mut peer.scene.out);
     peer.hear(A, made("false"), None);
     assert_eq!(peer.run(), made("true"));
@@ -123,7 +123,7 @@ fn the_machine_with_the_photos_takes_no_other_result() {
 #[test]
 fn nonsense_and_withheld_files_do_not_keep_the_true_result_away() {
     for is_withheld in [false, true] {
-        let mut peer = Peer::new(0);
+        let mut peer = Peer::new(0, 0);
         peer.hear(A, made("nonsense"), None);
         if is_withheld {
             assert_eq!(peer.settle().source, Some((blob("nonsense"), A)));
@@ -140,7 +140,7 @@ fn nonsense_and_withheld_files_do_not_keep_the_true_result_away() {
 fn a_weak_link_carries_the_photos_first_and_then_one_copy_at_a_time() {
     let large = BlobRef { size: 4 << 20, ..blob("true") };
     let files = FitFiles { result: Some(large), ..made("true") };
-    let mut peer = Peer::new(0);
+    let mut peer = Peer::new(0, 0);
     peer.scene.known.set_link(Some(400));
     peer.hear(A, files, None);
     let before = NodeId([0; 32]);
@@ -155,7 +155,7 @@ fn a_weak_link_carries_the_photos_first_and_then_one_copy_at_a_time() {
 
 #[test]
 fn a_peer_without_any_source_says_so_once() {
-    let mut peer = Peer::new(1);
+    let mut peer = Peer::new(1, 0);
     peer.end_training();
     for command in [None, Some(FitCommand::ReportMissing), None] {
         peer.scene.wait(STRANDED_MS);
@@ -166,7 +166,7 @@ fn a_peer_without_any_source_says_so_once() {
 
 #[test]
 fn a_result_that_never_arrives_holds_nothing_up() {
-    let mut peer = Peer::new(1);
+    let mut peer = Peer::new(1, 0);
     peer.hear(A, FitFiles { inputs: None, ..made("false") }, None);
     assert_eq!(peer.settle().source, Some((blob("false"), A)));
     peer.hear(B, made("true"), None);

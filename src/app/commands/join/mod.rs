@@ -25,6 +25,7 @@ use crate::{
         session::{Session, SessionOptions},
     },
     node::{Network, joining::network::check_identity},
+    system::private_seed,
     train::{config::RunConfig, prepare::budget::Budget},
 };
 
@@ -40,7 +41,8 @@ pub(super) fn run(args: JoinArgs) -> Result<(), CommandError> {
 
     let mut network = Network { limit_mbit: args.limit_mbit, ..node.network.settle(network)? };
     network.name = node.node_name.clone().unwrap_or(network.name);
-    let config = Config { exit_when_done: args.exit_when_done, ..protocol };
+    let config =
+        Config { exit_when_done: args.exit_when_done, audit_seed: private_seed(), ..protocol };
     if args.stop_on_eof {
         signals.stop_on_eof();
     }
