@@ -21,7 +21,7 @@ use crate::wire::limits::{
 use crate::wire::node_id::Slot;
 
 /// The protocol all requests use.
-pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/ffp2p/13/ask");
+pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/ffp2p/14/ask");
 
 /// The run id sent by a node without a run.
 pub(crate) const NO_RUN: Hash = Hash([0; 32]);

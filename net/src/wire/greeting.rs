@@ -5,7 +5,7 @@
 use std::fmt;
 
 /// Must be incremented whenever older peers would misread the wire format. They ignore new kinds of request.
-pub(crate) const PROTOCOL_VERSION: &str = "/ffp2p/13";
+pub(crate) const PROTOCOL_VERSION: &str = "/ffp2p/14";
 
 pub(crate) const MAX_SWARM_NAME: usize = 64;
 

@@ -12,7 +12,7 @@ use super::{invalid, read_array, read_bytes};
 use crate::wire::limits::MAX_MESSAGE;
 use crate::wire::node_id::Slot;
 
-pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/ffp2p/13/tell");
+pub(crate) const PROTOCOL: StreamProtocol = StreamProtocol::new("/ffp2p/14/tell");
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Frame {
