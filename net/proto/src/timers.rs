@@ -41,7 +41,7 @@ impl Timers {
     }
 
     /// Makes a tick due, `pause_ms` after the last one.
-    pub(crate) fn hasten(&mut self, pause_ms: u64) {
+    pub(crate) fn tick_soon(&mut self, pause_ms: u64) {
         self.next_tick = self.next_tick.min(self.last_tick.after(pause_ms));
     }
 

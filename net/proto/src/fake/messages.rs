@@ -5,7 +5,7 @@
 use crate::{
     Account, Batch, BatchRun, BlobRef, Cause, Change, Checkpoint, Claim, Comparison, Depth,
     Discard, Hash, Heartbeat, Kept, Lease, Message, NodeId, Outcome, OwnWork, Page, Piece, Receipt,
-    Role, Scope, Score, ShardId, SideWork, Span, Tally, Task, Term,
+    Role, Scope, Score, ShardId, SideWork, Span, Tally, Task, Term, Unkeyed,
 };
 
 /// The unread bytes; zeros follow them.
@@ -147,7 +147,7 @@ impl Bytes<'_> {
             is_contested: false,
         };
         let outcomes = [Outcome::Equal, Outcome::Different, Outcome::WrongAnswer];
-        let mut receipt = Receipt {
+        let receipt = Receipt {
             checker: self.peer(),
             machine: self.peer().0,
             number: (self.byte() % 2).into(),
@@ -159,8 +159,7 @@ impl Bytes<'_> {
             own_work: OwnWork::Absent,
             signature: Vec::new(),
         };
-        receipt.signature = receipt.statement(Hash([0; 32])).0.to_vec();
-        receipt
+        receipt.signed(Hash([0; 32]), &Unkeyed)
     }
 
     fn page(&mut self) -> Page {

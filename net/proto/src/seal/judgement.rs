@@ -88,7 +88,7 @@ impl Work {
     }
 
     /// Whether equal bytes also vouch for the maker of another duty. Others may have trained the same cell, so its own
-    /// result must be among the equal ones, or else lie behind the chapter's ends.
+    /// results must equal the accepted ones. If none is known, only a check of all branches vouches for it.
     pub(super) fn confirms(&self, duty: &Duty, known: &Known) -> bool {
         let Scope { chapter, branch, .. } = duty.scope;
         let claims = known.claims();

@@ -55,7 +55,7 @@ impl Verdicts {
         let name = [&claim.hash.0[..], &claim.by.0, &basis.to_le_bytes()].concat();
         let digest = Hash::of(&name).head();
         let mut discards = Vec::new();
-        for Vote { checker, machine, scope, comparison, .. } in votes.iter() {
+        for Vote { checker, machine, scope, comparison } in votes.iter() {
             let mut backing =
                 votes.iter().filter(|other| other.comparison.found == comparison.found);
             if !comparison.differs() || backing.clone().count() < 2 {

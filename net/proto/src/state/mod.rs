@@ -115,7 +115,7 @@ impl State {
         self.absorb();
         if self.known.revision() != revision {
             // Messages and the cost of settling both grow with the room, so a large room's news is settled in batches.
-            self.timers.hasten(if is_message { self.known.members().round() - 1 } else { 0 });
+            self.timers.tick_soon(if is_message { self.known.members().round() - 1 } else { 0 });
         }
         if is_for_duty || now >= self.next_wakeup() {
             self.settle();
