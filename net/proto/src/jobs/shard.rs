@@ -42,8 +42,9 @@ pub(super) fn settle(
     let start = known.start(shard);
     let starving = known.own().starving.contains(&shard);
     let over = start == plan.steps && plan.feedback_shard() == Some(shard);
-    let behind = start >= done.saturating_add(plan.chapter_steps)
-        || (start > done && (over || known.is_unfed(shard, done)));
+    // The end of a chapter may be trained sooner than its checkpoint is fetched.
+    let is_far = start > done.saturating_add(plan.chapter_steps / 2);
+    let behind = is_far || (start > done && (over || known.is_unfed(shard, done)));
     let ahead = starving && start < emitted && !known.feeds_from(shard, emitted);
 
     if job.status.is_ready() && job.status.is_idle() && (behind || ahead) {

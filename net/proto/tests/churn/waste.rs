@@ -50,36 +50,49 @@ fn a_moved_shard_keeps_its_progress() {
     runs.repeat_in_all_at_most(moves * CHAPTER / 50);
 }
 
+/// Four layers of one shard each, in `single-layer`.
+fn four_shards(step_cost: u64, chapter_steps: u64, chapters: u64) -> RunPlan {
+    let steps = chapters * chapter_steps;
+    RunPlan {
+        layers: vec![LayerPlan { shards: 1, step_cost }; 4],
+        steps,
+        epoch_steps: steps,
+        chapter_steps,
+        placement: Placement::SingleLayer,
+        feedback: false,
+        refreshed: false,
+        branches: 1,
+        merged: false,
+        ..drawn(0, 1).plan
+    }
+}
+
+/// Four machines crash once `share` per mille are done. One returns at once, and another after `delay_ms`.
+fn two_return(seed: u64, plan: &RunPlan, share: (u64, u64), delay_ms: u64) -> Scenario {
+    let rng = &mut draws(seed);
+    let mut scenario = Scenario::quiet(seed, plan.clone(), 4);
+    scenario.weather.latency = (25_000, 50_000);
+    scenario.weather.jitter = 100_000;
+    scenario = scenario.then(When::Done(rng.between(share.0, share.1)), Fault::Crash(0));
+    for machine in 1..4 {
+        scenario = scenario.then(When::After(0), Fault::Crash(machine));
+    }
+
+    let one = rng.below(4) as usize;
+    let other = (one + 1 + rng.below(3) as usize) % 4;
+    scenario
+        .then(When::After(0), Fault::Start { machine: one, disk: true })
+        .then(When::After(delay_ms), Fault::Start { machine: other, disk: true })
+}
+
 /// All crash at once, and two of four return. Any two have the newest checkpoint once the next chapter
 /// is half done. Batches are lost, so each shard also loses its lead over the slowest: at most a window
 /// per layer.
 #[test]
 fn any_two_of_four_resume_from_the_last_chapters() {
     const CHAPTER: u64 = 200;
-    let layer = LayerPlan { shards: 1, step_cost: 250 };
-    let plan = RunPlan { layers: vec![layer; 4], ..drawn(0, 1).plan };
-    let plan =
-        RunPlan { steps: 8 * CHAPTER, epoch_steps: 8 * CHAPTER, chapter_steps: CHAPTER, ..plan };
-    let placement = Placement::SingleLayer;
-    let plan = RunPlan { placement, feedback: false, refreshed: false, ..plan };
-    let plan = RunPlan { branches: 1, merged: false, ..plan };
-    let all_die = |seed| {
-        let rng = &mut draws(seed);
-        let mut scenario = Scenario::quiet(seed, plan.clone(), 4);
-        scenario.weather.latency = (25_000, 50_000);
-        scenario.weather.jitter = 100_000;
-        let share = rng.between(300, 800);
-        let one = rng.below(4) as usize;
-        let other = (one + 1 + rng.below(3) as usize) % 4;
-        let crashes = (0..4).map(Fault::Crash);
-        let starts = [one, other].map(|machine| Fault::Start { machine, disk: true });
-        for fault in crashes.chain(starts) {
-            let is_first = matches!(fault, Fault::Crash(0));
-            let when = if is_first { When::Done(share) } else { When::After(0) };
-            scenario = scenario.then(when, fault);
-        }
-        scenario
-    };
+    let plan = four_shards(250, CHAPTER, 8);
+    let all_die = |seed| two_return(seed, &plan, (300, 800), 0);
     let runs = each("any_two_of_four_resume_from_the_last_chapters", 20, all_die);
     let lead: u64 =
         (0..plan.layers.len() as u64).map(|layers| layers * Config::default().window).sum();
@@ -87,6 +100,17 @@ fn any_two_of_four_resume_from_the_last_chapters() {
     runs.repeat_at_most(|_| most);
     let count = runs.measure(|_| ()).len() as u64;
     runs.repeat_in_all_at_most(count * CHAPTER * plan.shard_count() as u64);
+}
+
+/// The first machine to return may lack a shard, and begin the run anew. It gives that up when the second brings the
+/// checkpoint, so only the half chapter before the crash and a few steps are lost.
+#[test]
+fn a_machine_that_returns_first_repeats_no_finished_chapter() {
+    const CHAPTER: u64 = 1_000;
+    let plan = four_shards(2_500, CHAPTER, 3);
+    let one_is_late = |seed| two_return(seed, &plan, (490, 510), 3_000);
+    let runs = each("a_machine_that_returns_first_repeats_no_finished_chapter", 8, one_is_late);
+    runs.repeat_at_most(|report| report.shards * CHAPTER * 2 / 3);
 }
 
 /// A fifth machine gets all its shards at one chapter's end, and makes up for that interruption. The checks at the end take

@@ -183,12 +183,14 @@ fn a_shard_adopts_a_checkpoint_that_is_a_chapter_ahead() {
 }
 
 #[test]
-fn a_shard_continues_when_others_are_less_than_a_chapter_ahead() {
-    let mut bench = lowest(Config { window: 12, ..Config::default() });
-    bench.run();
-    a_is_at(&mut bench, 100);
-    bench.scene.learn(A, [checkpoint(0, 20)]);
-    assert_eq!(trains(&bench.settle()), [(0, 12), (0, 13)]);
+fn a_shard_finishes_a_chapter_that_others_have_only_if_half_of_it_is_done() {
+    for (done, trained) in [(11, vec![]), (14, vec![]), (15, vec![(0, 15), (0, 16)])] {
+        let mut bench = lowest(Config { window: done, ..Config::default() });
+        bench.run();
+        a_is_at(&mut bench, 100);
+        bench.scene.learn(A, [checkpoint(0, 20)]);
+        assert_eq!(trains(&bench.settle()), trained, "after {done} steps");
+    }
 }
 
 #[test]
