@@ -11,11 +11,17 @@ fn checkpoint(step: u64, byte: u8) -> Checkpoint {
     Checkpoint { shard: ShardId(0), step, blob, by: A, loss_micro: 0, basis: 0, from: 0 }
 }
 
+/// The blob's byte and the number of holders that are on record for `step`.
+fn on_record(known: &Checkpoints, step: u64) -> Option<(u8, usize)> {
+    known.at(ShardId(0), step).map(|entry| (entry.checkpoint.blob.hash.0[0], entry.holders.len()))
+}
+
 #[test]
 fn copies_make_a_checkpoint_stable_and_their_loss_unmakes_it() {
     let mut known = Checkpoints::default();
     assert!(known.learn(checkpoint(10, 1), A));
     assert!(!known.learn(checkpoint(10, 1), B));
+    assert_eq!(on_record(&known, 10), Some((1, 2)), "only the holder is new");
     known.learn(checkpoint(20, 2), A);
     assert_eq!(known.stable(ShardId(0), 2), 10);
     assert_eq!(known.stable(ShardId(0), 1), 20);
@@ -31,7 +37,7 @@ fn a_second_version_of_a_checkpoint_is_a_conflict() {
     let mut known = Checkpoints::default();
     known.learn(checkpoint(10, 1), A);
     assert!(!known.learn(checkpoint(10, 9), B));
-    assert_eq!(known.at(ShardId(0), 10).map(|entry| entry.holders.len()), Some(1));
+    assert_eq!(on_record(&known, 10), Some((1, 1)), "the first version stays, without B");
 }
 
 #[test]
@@ -60,11 +66,12 @@ fn an_invalid_checkpoint_is_only_learned_again_if_made_here() {
     known.distrust(ShardId(0), 10);
     assert!(known.latest(ShardId(0)).is_none());
     assert!(!known.learn(checkpoint(10, 1), B));
+    assert_eq!(on_record(&known, 10), None, "its bytes did not decode");
     // Announcing a blob for the wrong step does not harm the right one.
     assert!(known.learn(checkpoint(5, 1), B));
     known.learn(checkpoint(10, 2), B);
     assert!(known.learn_own(checkpoint(10, 1), A));
-    assert_eq!(known.at(ShardId(0), 10).map(|entry| entry.holders.len()), Some(1));
+    assert_eq!(on_record(&known, 10), Some((1, 1)));
 }
 
 #[test]
@@ -90,6 +97,7 @@ fn an_unreadable_checkpoint_can_be_forgiven() {
     assert!(known.has_unreadable_from(10) && !known.has_unreadable_from(11));
     known.forgive(ShardId(1));
     assert!(!known.learn(checkpoint(10, 1), B));
+    assert_eq!(on_record(&known, 10), None, "another shard was forgiven");
     known.forgive(ShardId(0));
     assert!(!known.has_unreadable_from(0));
     assert!(known.learn(checkpoint(10, 1), B));
@@ -105,6 +113,7 @@ fn only_so_many_unreadable_blobs_are_remembered() {
     assert_eq!(known.unreadable.len(), MAX_UNREADABLE);
     assert!(known.learn(checkpoint(1, 1), B), "the oldest is forgotten");
     assert!(!known.learn(checkpoint(2, 1), B));
+    assert_eq!(on_record(&known, 2), None, "the second is still refused");
 }
 
 #[test]
