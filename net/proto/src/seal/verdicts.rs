@@ -21,14 +21,35 @@ pub(super) struct Vote {
     pub(super) comparison: Comparison,
 }
 
+impl Vote {
+    /// The votes that found the same bytes, this one included.
+    fn backing(self, votes: &[Self]) -> impl Iterator<Item = &Self> {
+        votes.iter().filter(move |it| it.comparison.found == self.comparison.found)
+    }
+
+    /// Whether it was repeated while nobody defended the result. A checker repeats its dissent only after the maker's turn.
+    fn is_unanswered(self, votes: &[Self]) -> bool {
+        let uncontested = self.backing(votes).filter(|it| !it.comparison.is_contested);
+        let repeats =
+            uncontested.filter(|it| !self.comparison.is_direct || it.checker == self.checker);
+        repeats.count() > 1
+    }
+
+    /// Whether another machine, or the maker itself, found the same bytes.
+    fn is_seconded(self, votes: &[Self]) -> bool {
+        let maker = self.comparison.claim.by;
+        self.backing(votes).any(|it| it.machine != self.machine || it.checker == maker)
+    }
+}
+
 /// A result, by chapter and basis.
 type Subject = (u64, u64, Claim);
 
 #[derive(Debug, Default)]
 pub(super) struct Verdicts {
     votes: BTreeMap<Subject, Vec<Vote>>,
-    /// The wrong results that could not be laid to their maker.
-    excused: BTreeSet<(NodeId, u64)>,
+    /// Each machine's wrong results that could not be laid to it, by their digests.
+    excused: BTreeMap<NodeId, BTreeSet<u64>>,
     faulty: BTreeSet<NodeId>,
 }
 
@@ -54,32 +75,28 @@ impl Verdicts {
 
         let name = [&claim.hash.0[..], &claim.by.0, &basis.to_le_bytes()].concat();
         let digest = Hash::of(&name).head();
+        let cause = Cause::Result(digest);
+        let excused = self.excused.entry(claim.by).or_default();
         let mut discards = Vec::new();
-        for Vote { checker, machine, scope, comparison } in votes.iter() {
-            let mut backing =
-                votes.iter().filter(|other| other.comparison.found == comparison.found);
-            if !comparison.differs() || backing.clone().count() < 2 {
+        for dissent in votes.iter().filter(|vote| vote.comparison.differs()) {
+            if dissent.backing(votes).count() < 2 {
                 continue;
             }
-            let uncontested = backing.clone().filter(|it| !it.comparison.is_contested);
-            // A checker repeats its dissent only after the maker's turn.
-            let is_unanswered =
-                uncontested.filter(|it| !comparison.is_direct || it.checker == *checker).count()
-                    > 1;
-            let cause = Cause::Result(digest);
-            if !comparison.is_direct {
-                discards.push(Discard { chapter: scope.since, cause });
+
+            let Scope { chapter, since, .. } = dissent.scope;
+            let is_unanswered = dissent.is_unanswered(votes);
+            if !dissent.comparison.is_direct {
+                discards.push(Discard { chapter: since, cause });
             } else if is_unanswered {
                 // The maker has probably erred, and receipts do not tell where its work began.
                 discards.push(Discard { chapter: 0, cause });
             }
-            let counts =
-                is_unanswered || backing.any(|it| it.machine != *machine || it.checker == claim.by);
-            if scope.since == scope.chapter && counts {
-                self.excused.insert((claim.by, digest));
+            if since == chapter && (is_unanswered || dissent.is_seconded(votes)) {
+                excused.insert(digest);
             }
         }
-        if self.excused.range((claim.by, 0)..=(claim.by, u64::MAX)).count() > MAX_EXCUSES {
+
+        if excused.len() > MAX_EXCUSES {
             self.faulty.insert(claim.by);
         }
         discards
