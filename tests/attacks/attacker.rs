@@ -134,7 +134,7 @@ impl Attacker {
             number: self.receipts,
             scope: Scope { chapter, since: chapter, depth: Depth::AllLayers, branch: None },
             basis,
-            outcome: Outcome::Different,
+            outcome: Outcome::Unconfirmed,
             comparison: Some(Comparison {
                 claim,
                 found: Hash([7; 32]),

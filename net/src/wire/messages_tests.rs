@@ -92,7 +92,7 @@ fn receipt() -> Receipt {
         number: 3,
         scope: SCOPE,
         basis: u64::MAX,
-        outcome: Outcome::Different,
+        outcome: Outcome::Unconfirmed,
         comparison: Some(Comparison {
             claim,
             found: blob(9).hash,

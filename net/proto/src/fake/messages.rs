@@ -146,7 +146,7 @@ impl Bytes<'_> {
             is_direct: self.bit(),
             is_contested: false,
         };
-        let outcomes = [Outcome::Equal, Outcome::Different, Outcome::WrongAnswer];
+        let outcomes = [Outcome::Equal, Outcome::Unconfirmed, Outcome::WrongAnswer];
         let receipt = Receipt {
             checker: self.peer(),
             machine: self.peer().0,

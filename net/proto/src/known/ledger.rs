@@ -115,7 +115,7 @@ impl Known {
         if self.takes_work() && self.config.audit_percent >= ALL {
             self.ledger.raise(ALL, 0);
         } else if self.takes_work() && !self.only_listens() && self.own.complete.is_none() {
-            let since = self.ledger.tally().finished_chapters(&self.plan);
+            let since = self.ledger.finished_chapters();
             self.ledger.raise(self.config.audit_percent, since);
         }
         if self.ledger_digest.0 != self.ledger.version() {

@@ -84,6 +84,10 @@ impl Known {
         self.peers_from(Part::Works)
     }
 
+    pub(crate) fn workers_and_me(&self) -> impl Iterator<Item = NodeId> {
+        self.workers().map(|(id, _)| id).chain([self.me])
+    }
+
     /// The other peers that keep replicas, workers included.
     pub(crate) fn keepers(&self) -> impl Iterator<Item = (NodeId, &Member)> {
         self.peers_from(Part::Keeps)

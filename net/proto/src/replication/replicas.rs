@@ -134,8 +134,7 @@ pub(crate) fn bridges(known: &Known, shortages: &Shortages) -> Vec<(ShardId, u64
     }
     let entries = worth_copies(known).chain(at_open_chapters(known));
     let mine = entries.filter(|entry| known.is_cut_off(&entry.holders)).filter(|entry| {
-        let workers = known.workers().map(|(id, _)| id).chain([known.me()]);
-        let able = workers.filter(|id| !known.is_cut_from(*id, &entry.holders));
+        let able = known.workers_and_me().filter(|id| !known.is_cut_from(*id, &entry.holders));
         is_among_first(
             known,
             entry,

@@ -162,7 +162,7 @@ impl Checker {
             return None;
         }
 
-        let end = known.ledger().tally().finished_chapters(plan);
+        let end = known.ledger().finished_chapters();
         let kept = end.saturating_sub(plan.chapter_of(known.history_steps()));
         (self.next_idle.max(kept)..end).find_map(|chapter| {
             let scope = Scope::whole(chapter);

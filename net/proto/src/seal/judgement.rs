@@ -50,7 +50,7 @@ impl Work {
     /// The last sampled chapter from `first` on before one whose starts exist. One detour then serves them all.
     fn last_without_starts(first: u64, known: &Known) -> u64 {
         let ledger = known.ledger();
-        let later = first + 1..ledger.tally().finished_chapters(known.plan());
+        let later = first + 1..ledger.finished_chapters();
         let lost = later.take_while(|at| Self::with_starts(Scope::whole(*at), known).is_none());
         lost.filter(|at| ledger.is_drawn(*at)).last().unwrap_or(first)
     }
@@ -153,7 +153,7 @@ impl Work {
         let differs = difference.is_some() || decision.is_some_and(|it| it.differs());
         let is_compared =
             known.plan().is_private() || known.claims().has_all(self.scope, known.plan());
-        let outcome = if is_compared && !differs { Outcome::Equal } else { Outcome::Different };
+        let outcome = if is_compared && !differs { Outcome::Equal } else { Outcome::Unconfirmed };
         (outcome, decision.or(difference))
     }
 

@@ -78,6 +78,10 @@ impl Ledger {
         &self.tally
     }
 
+    pub(crate) fn finished_chapters(&self) -> u64 {
+        self.tally.finished_chapters(&self.plan)
+    }
+
     pub(crate) fn receipts(&self) -> &[Receipt] {
         &self.receipts
     }
@@ -107,8 +111,8 @@ impl Ledger {
     /// Differs between peers whose open duties differ. Latest results change all the time, so they count only at the end.
     pub(crate) fn digest(&self) -> u64 {
         let is_complete = self.tally.is_complete(&self.plan);
-        let mut numbers = vec![self.receipts_digest, self.tally.basis(u64::MAX)];
-        numbers.push(self.tally.inherited);
+        let mut numbers =
+            vec![self.receipts_digest, self.tally.basis(u64::MAX), self.tally.inherited];
         numbers.extend(self.tally.rates.iter().flat_map(|(percent, since)| [*percent, *since]));
         for Account { machine, first, last } in &self.tally.accounts {
             numbers.push(machine.head());
@@ -210,7 +214,7 @@ impl Ledger {
                 let key = (since == chapter).then_some(chapter);
                 self.passed.entry(key).or_default().push(self.receipts.len());
             }
-            Outcome::Different => {}
+            Outcome::Unconfirmed => {}
             Outcome::WrongAnswer => self.verdicts.convict(receipt.checker),
         }
         for discard in self.verdicts.add(&receipt) {
@@ -250,8 +254,10 @@ impl Ledger {
             has_all &= self.add_account(account);
         }
         if has_all {
-            self.version += u64::from(tally.inherited > self.tally.inherited);
-            self.tally.inherited = self.tally.inherited.max(tally.inherited);
+            if tally.inherited > self.tally.inherited {
+                self.tally.inherited = tally.inherited;
+                self.version += 1;
+            }
             for (shard, step) in self.plan.shards().zip(tally.covered) {
                 self.cover(shard, step);
             }
@@ -272,8 +278,7 @@ impl Ledger {
 
     fn discard(&mut self, discard: Discard) {
         if self.tally.discard(discard, &self.plan) {
-            let chapter = discard.chapter;
-            self.discarded = Some(self.discarded.map_or(chapter, |earlier| earlier.min(chapter)));
+            self.discarded = Some(self.discarded.unwrap_or(u64::MAX).min(discard.chapter));
             self.sampled = 0;
             self.version += 1;
         }

@@ -52,7 +52,7 @@ impl Ledger {
 
     /// Whether `chapter` must not begin yet. A finished one whose results are lost has to be trained again to be checked.
     pub(crate) fn holds_back(&self, chapter: u64) -> bool {
-        chapter >= self.tally().finished_chapters(&self.plan) && self.has_backlog()
+        chapter >= self.finished_chapters() && self.has_backlog()
     }
 
     /// Whether the first result of `machine` was recomputed.
@@ -104,8 +104,7 @@ impl Ledger {
 
     fn open_samples(&mut self) -> Vec<Duty> {
         // A federated machine draws among its own results.
-        let end =
-            if self.plan.is_private() { 0 } else { self.tally().finished_chapters(&self.plan) };
+        let end = if self.plan.is_private() { 0 } else { self.finished_chapters() };
         let mut scopes = Vec::new();
         let mut open_chapters = 0;
         for chapter in self.sampled..end {

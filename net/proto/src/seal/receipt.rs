@@ -150,7 +150,7 @@ pub enum Outcome {
     /// All results have equal bytes.
     Equal,
     /// A result differs, or is unknown to the checking machine.
-    Different,
+    Unconfirmed,
     /// The checking machine got the known answer wrong.
     WrongAnswer,
 }

@@ -38,7 +38,7 @@ fn vote(checker: NodeId, found: &str, is_direct: bool) -> Receipt {
     let claim = Claim { shard: ShardId(0), branch: None, by: B, from: 1, hash: blob("right").hash };
     let comparison =
         Comparison { claim, found: blob(found).hash, starts: 0, is_direct, is_contested: false };
-    let outcome = if comparison.differs() { Outcome::Different } else { Outcome::Equal };
+    let outcome = if comparison.differs() { Outcome::Unconfirmed } else { Outcome::Equal };
     Receipt { outcome, comparison: Some(comparison), ..receipt(checker, first_layer(60)) }
 }
 

@@ -206,17 +206,16 @@ fn distances(duty: &Duty, peers: &[Candidate], known: &Known) -> Vec<u64> {
 
 /// Whether a machine has no task, and has had none for a round of the pipeline.
 pub(super) fn is_spare(id: NodeId, known: &Known) -> bool {
-    let tally = known.ledger().tally();
+    let ledger = known.ledger();
     let round = known.plan().shard_count() as u64 + 1;
-    let finished = tally.finished_chapters(known.plan());
+    let account = ledger.tally().account(id);
     known.leases().of(id).next().is_none()
-        && tally.account(id).is_none_or(|account| account.last.chapter + round < finished)
+        && account.is_none_or(|it| it.last.chapter + round < ledger.finished_chapters())
 }
 
 /// Whether this peer is the spare one that should check `chapter` unasked. On a weak link its fetches would not be free.
 pub(super) fn volunteers(chapter: u64, known: &Known) -> bool {
-    let peers = known.workers().map(|(id, _)| id).chain([known.me()]);
-    let mut free = Vec::from_iter(peers.filter(|id| {
+    let mut free = Vec::from_iter(known.workers_and_me().filter(|id| {
         !known.is_wireless(*id)
             && known.link_of(*id).is_none_or(|link| link >= GOOD_LINK)
             && is_spare(*id, known)
@@ -229,6 +228,6 @@ pub(super) fn volunteers(chapter: u64, known: &Known) -> bool {
 
 /// Whether every worker has computed a disputed result twice, and got its own result both times.
 pub(super) fn is_deadlocked(duty: &Duty, known: &Known) -> bool {
-    let mut peers = known.workers().map(|(id, _)| id).chain([known.me()]);
-    duty.is_dispute() && peers.all(|id| fitness(duty, id, false, known) == Fitness::Spent)
+    duty.is_dispute()
+        && known.workers_and_me().all(|id| fitness(duty, id, false, known) == Fitness::Spent)
 }

@@ -1,6 +1,7 @@
 //! The ground truth of a simulated run.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 use std::ops::Range;
 
 use crate::sim::mathematics::reference::Reference;
@@ -72,9 +73,7 @@ impl Facts {
     pub(crate) fn checkpoint(&self, found: &Checkpoint) -> Result<(), String> {
         let what = (found.blob, found.loss_micro);
         let is_right = self.is(&what, |run| run.checkpoint(found.shard, found.step));
-        if !is_right && !self.junk.contains(&found.blob.hash) {
-            return Err(format!("{found:?} is not what the sequential run has"));
-        }
+        ensure_right(is_right || self.junk.contains(&found.blob.hash), found)?;
         ensure(self.plan.is_boundary(found.step), || format!("{found:?} is no chapter's end"))
     }
 
@@ -82,7 +81,7 @@ impl Facts {
         let Change { shard, chapter, branch, blob, loss_micro, .. } = *found;
         let is_right = self.junk.contains(&blob.hash)
             || self.is(&(blob, loss_micro), |run| run.change((chapter, shard, branch), &self.plan));
-        ensure(is_right, || format!("{found:?} is not what the sequential run has"))
+        ensure_right(is_right, found)
     }
 
     /// Checks that a model which is given out is the right one, and that its seal holds and accounts for all its work.
@@ -137,9 +136,7 @@ impl Facts {
     }
 
     pub(crate) fn score(&self, found: &Score) -> Result<(), String> {
-        ensure(self.is(found, |run| run.score(found.epoch)), || {
-            format!("{found:?} is not what the sequential run has")
-        })
+        ensure_right(self.is(found, |run| run.score(found.epoch)), found)
     }
 
     /// Checks that it is the batch that the sequential run has, or junk, which only a trainer can tell.
@@ -210,4 +207,8 @@ impl Made {
     pub(crate) fn is_batch(&self, hash: &Hash) -> bool {
         self.batches.contains(hash)
     }
+}
+
+fn ensure_right(is_right: bool, found: impl Debug) -> Result<(), String> {
+    ensure(is_right, || format!("{found:?} is not what the sequential run has"))
 }

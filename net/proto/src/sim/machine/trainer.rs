@@ -273,11 +273,10 @@ impl Trainer {
         if let Some((bad, _)) = named.find(|(_, bytes)| !mathematics.is_batch(bytes)) {
             return Ok(Some(Input::Refused { shard, load, step, bad: Some(*bad) }));
         }
-        let inputs = read;
         let Some(table) = store.read(feedback.as_slice())? else { return Ok(None) };
         let table = table.first().copied();
 
-        let (state, bytes) = mathematics.train(shard, step, &loaded.state, &inputs, table);
+        let (state, bytes) = mathematics.train(shard, step, &loaded.state, &read, table);
         let batch = emit.then(|| keep(&*mathematics, store, bytes));
         let start = loaded.start.clone();
         let checkpoint = checkpoint.then(|| {
