@@ -2,7 +2,7 @@
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "most outputs are not jobs")]
 
-use crate::{BlobRef, Hash, Input, Merge, Output, Recomputed, Score};
+use crate::{Hash, Input, Merge, Output, Score};
 
 /// The blobs that a job reads.
 pub(crate) fn reads_of(job: &Output) -> Vec<Hash> {
@@ -42,7 +42,7 @@ pub(crate) fn undone(job: &Output, bad: Option<Hash>) -> Option<Input> {
 pub(crate) fn done(job: &Output) -> Option<Input> {
     let blob = |kind, shard, step| {
         let hash = Hash::of(format!("{kind} {shard} {step}").as_bytes());
-        BlobRef { hash, size: 1 }
+        crate::BlobRef { hash, size: 1 }
     };
     Some(match *job {
         Output::Load { shard, load, .. } => Input::Loaded { shard, load, ok: true },
@@ -60,7 +60,7 @@ pub(crate) fn done(job: &Output) -> Option<Input> {
             Input::Merged { shard, step, outcome: Merge::Made { checkpoint, mean } }
         }
         Output::Check { number, .. } => {
-            let made = Recomputed { results: Vec::new(), knows_answer: true };
+            let made = crate::Recomputed { results: Vec::new(), knows_answer: true };
             Input::Checked { number, made: Some(made) }
         }
         Output::Fetch { blob, .. } => Input::Fetched { hash: blob.hash },

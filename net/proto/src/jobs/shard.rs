@@ -42,9 +42,8 @@ pub(super) fn settle(
     let start = known.start(shard);
     let starving = known.own().starving.contains(&shard);
     let over = start == plan.steps && plan.feedback_shard() == Some(shard);
-    // The end of a chapter may be trained sooner than its checkpoint is fetched.
-    let is_far = start > done.saturating_add(plan.chapter_steps / 2);
-    let behind = is_far || (start > done && (over || known.is_unfed(shard, done)));
+    let behind = is_far_behind(&job.status, known)
+        || (start > done && (over || known.is_unfed(shard, done)));
     let ahead = starving && start < emitted && !known.feeds_from(shard, emitted);
 
     if job.status.is_ready() && job.status.is_idle() && (behind || ahead) {
@@ -64,6 +63,11 @@ pub(super) fn settle(
         job.load(LoadPoint { at: start, begin: start, emitted: start }, known, trainer, out);
     }
     false
+}
+
+/// Whether to skip to a checkpoint of others. A nearer one may be trained sooner than it is fetched.
+fn is_far_behind(status: &JobStatus, known: &Known) -> bool {
+    known.start(status.shard) > status.done.saturating_add(known.plan().chapter_steps / 2)
 }
 
 /// The next step to refresh or train. A step queued behind a refused one waits for its own refusal.
@@ -87,7 +91,8 @@ pub(super) fn due(job: &Job, known: &Known, trainer: &InTrainer) -> Option<(u64,
 fn can_train(job: &Job, inputs: &Inputs, known: &Known) -> bool {
     let plan = known.plan();
     let JobStatus { shard, next, emitted, .. } = job.status;
-    if next >= plan.end(shard) || !job.has_table(next, known) {
+    // A job can skip ahead only once its steps have left the trainer.
+    if next >= plan.end(shard) || !job.has_table(next, known) || is_far_behind(&job.status, known) {
         return false;
     }
 
