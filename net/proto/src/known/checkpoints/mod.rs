@@ -73,20 +73,17 @@ impl Checkpoints {
             return false;
         }
         let shard = self.shards.entry(checkpoint.shard).or_default();
-        match shard.get_mut(&checkpoint.step) {
-            Some(entry) if entry.checkpoint.blob != checkpoint.blob => false,
-            Some(entry) => {
+        if let Some(entry) = shard.get_mut(&checkpoint.step) {
+            if entry.checkpoint.blob == checkpoint.blob {
                 self.updates += u64::from(entry.holders.insert(holder));
-                false
             }
-            None => {
-                let holders = BTreeSet::from([holder]);
-                let entry = Entry { checkpoint, holders, announcer: holder };
-                shard.insert(checkpoint.step, entry);
-                self.updates += 1;
-                true
-            }
+            return false;
         }
+
+        let holders = BTreeSet::from([holder]);
+        shard.insert(checkpoint.step, Entry { checkpoint, holders, announcer: holder });
+        self.updates += 1;
+        true
     }
 
     /// A checkpoint computed here overrides any announced one.

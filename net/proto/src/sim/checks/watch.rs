@@ -145,10 +145,7 @@ impl Watch {
             | Output::HurryScore
             | Output::Diverged
             | Output::Finished => Ok(()),
-            Output::Keep(checkpoint) => {
-                facts.checkpoint(checkpoint)?;
-                stored(store, &checkpoint.blob.hash)
-            }
+            Output::Keep(checkpoint) => check_checkpoint(facts, store, checkpoint),
             Output::Evaluate { epoch, checkpoints, .. } => {
                 ensure(!self.evaluating, || "it scores twice at once".to_owned())?;
                 self.evaluating = true;
@@ -369,10 +366,13 @@ fn check_heartbeat(facts: &Facts, store: &Store, heartbeat: &Heartbeat) -> Resul
 /// Checks that an epoch is scored with the right checkpoints.
 fn check_scoring(facts: &Facts, store: &Store, epoch: u64, found: &[Hash]) -> Result<(), String> {
     let step = facts.plan.epoch_end(epoch);
-    let shards = facts.plan.model_shards();
     let fits = facts.plan.model_shards().count() == found.len();
     ensure(fits, || format!("epoch {epoch} is scored with {} checkpoints", found.len()))?;
-    shards.zip(found).try_for_each(|(shard, hash)| facts.state(shard, step, *hash))?;
+    facts
+        .plan
+        .model_shards()
+        .zip(found)
+        .try_for_each(|(shard, hash)| facts.state(shard, step, *hash))?;
     found.iter().try_for_each(|hash| stored(store, hash))
 }
 

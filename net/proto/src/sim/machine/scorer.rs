@@ -66,10 +66,12 @@ impl Scorer {
         let job = self.jobs.last_mut()?;
         let slice = job.left_us.min(SLICE_US);
         job.left_us -= slice;
-        self.delay += if trains { slice } else { 0 };
-        (slice > 0).then_some(if trains { 2 * slice } else { slice })
+        let delay = if trains { slice } else { 0 };
+        self.delay += delay;
+        (slice > 0).then_some(slice + delay)
     }
 
+    /// The finished job, and whether another follows.
     pub(crate) fn take(&mut self) -> (Option<Background>, bool) {
         (self.jobs.pop().map(|job| job.work), !self.jobs.is_empty())
     }

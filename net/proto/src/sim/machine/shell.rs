@@ -218,8 +218,8 @@ impl Shells {
             Output::Check { number, scope, starts } => {
                 training::check(stage, node, number, scope, &starts)?;
             }
-            Output::StopCheck => stage.nodes[node].trainer.stop_check(),
-            Output::HurryScore => stage.nodes[node].trainer.hurry_score(),
+            Output::StopCheck => stage.nodes[node].trainer.scorer().stop_checks(),
+            Output::HurryScore => stage.nodes[node].trainer.scorer().hurry(),
             Output::Notify(Notice::Complete(list)) => {
                 let checkpoints: Vec<Hash> =
                     list.iter().map(|checkpoint| checkpoint.blob.hash).collect();

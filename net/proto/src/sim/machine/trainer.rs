@@ -92,6 +92,12 @@ impl Trainer {
         blob(&*self.mathematics, bytes)
     }
 
+    fn keep(&self, store: &mut Store, bytes: Vec<u8>) -> BlobRef {
+        let blob = self.name(&bytes);
+        store.insert(blob.hash, bytes);
+        blob
+    }
+
     /// Delays the current job by the cost of this traffic. Returns that cost, microseconds.
     pub(crate) fn steal(&mut self, size: u64, messages: u64, copies: u64) -> u64 {
         let costs = &self.costs;
@@ -173,23 +179,14 @@ impl Trainer {
         self.scoring.begin(Background::Check(answer), work * 1_000 / self.speed)
     }
 
-    pub(crate) fn stop_check(&mut self) {
-        self.scoring.stop_checks();
-    }
-
-    pub(crate) fn hurry_score(&mut self) {
-        self.scoring.hurry();
+    pub(crate) fn scorer(&mut self) -> &mut Scorer {
+        &mut self.scoring
     }
 
     /// Continues scoring for a slice of time; returns the time until the next one, microseconds, or `None`
     /// if a job is done.
     pub(crate) fn score_on(&mut self, check_yields: bool) -> Option<u64> {
         self.scoring.slice(!self.jobs.is_empty(), check_yields)
-    }
-
-    /// The finished background job, and whether another follows.
-    pub(crate) fn end_background(&mut self) -> (Option<Background>, bool) {
-        self.scoring.take()
     }
 
     /// The benchmarked speed; `None` if real steps are being measured.
@@ -201,10 +198,11 @@ impl Trainer {
     pub(crate) fn finish(&mut self, plan: &RunPlan, store: &mut Store) -> Result<Finished, String> {
         let Some(job) = self.jobs.pop_front() else { return Ok(Finished::default()) };
         // Each is `None` for jobs of another kind.
-        let done = self.load(store, &job)?;
-        let done = if done.is_none() { self.train(store, plan, &job)? } else { done };
-        let done = if done.is_none() { self.refresh(store, plan, &job)? } else { done };
-        let done = if done.is_none() { self.merge(store, plan, &job)? } else { done };
+        let done = self
+            .load(store, &job)?
+            .or(self.train(store, plan, &job)?)
+            .or(self.refresh(store, plan, &job)?)
+            .or(self.merge(store, plan, &job)?);
         if let Output::Unload { shard } = &job {
             self.shards.remove(shard);
         }
@@ -267,33 +265,34 @@ impl Trainer {
             return Ok(None);
         };
 
-        let mathematics = Rc::clone(&self.mathematics);
         let Some(read) = store.read(inputs)? else { return Ok(None) };
         let mut named = inputs.iter().zip(&read);
-        if let Some((bad, _)) = named.find(|(_, bytes)| !mathematics.is_batch(bytes)) {
+        if let Some((bad, _)) = named.find(|(_, bytes)| !self.mathematics.is_batch(bytes)) {
             return Ok(Some(Input::Refused { shard, load, step, bad: Some(*bad) }));
         }
         let Some(table) = store.read(feedback.as_slice())? else { return Ok(None) };
-        let table = table.first().copied();
 
-        let (state, bytes) = mathematics.train(shard, step, &loaded.state, &read, table);
-        let batch = emit.then(|| keep(&*mathematics, store, bytes));
+        let (state, bytes) =
+            self.mathematics.train(shard, step, &loaded.state, &read, table.first().copied());
+        let batch = emit.then(|| self.keep(store, bytes));
         let start = loaded.start.clone();
         let checkpoint = checkpoint.then(|| {
             let mut told = if plan.merges(shard) {
-                mathematics.change(shard, &start, &state)
+                self.mathematics.change(shard, &start, &state)
             } else {
                 state.clone()
             };
             let (per_mille, first) = self.errs;
             // Sound machines draw nothing here, which keeps their seeds stable.
-            if per_mille > 0 && plan.chapter_of(step) >= first && self.rng.hit(per_mille) {
+            if per_mille > 0
+                && plan.chapter_of(step) >= first
+                && self.rng.hit(per_mille)
+                && let Some(byte) = told.last_mut()
+            {
                 // Well-formed, and wrong.
-                if let Some(byte) = told.last_mut() {
-                    *byte ^= 1;
-                }
+                *byte ^= 1;
             }
-            let blob = keep(&*mathematics, store, told);
+            let blob = self.keep(store, told);
             (blob, loss_micro(&blob))
         });
         self.shards.insert(shard, Shard { load, step: step + 1, start, state });
@@ -320,12 +319,10 @@ impl Trainer {
             Parts::Branches(_) => self.mathematics.merge(shard, step, &begin, &changes),
             Parts::Means(_) => self.follow(plan, shard, from, begin, &changes),
         };
-        let mathematics = Rc::clone(&self.mathematics);
         let outcome = match made {
-            Ok((state, mean)) => Merge::Made {
-                checkpoint: keep(&*mathematics, store, state),
-                mean: keep(&*mathematics, store, mean),
-            },
+            Ok((state, mean)) => {
+                Merge::Made { checkpoint: self.keep(store, state), mean: self.keep(store, mean) }
+            }
             Err(bad) => Merge::Refused(parts.hashes().get(bad).copied()),
         };
         Ok(Some(Input::Merged { shard, step, outcome }))
@@ -365,17 +362,10 @@ impl Trainer {
         };
         let Some(inputs) = store.read(inputs)? else { return Ok(None) };
         let Some(table) = store.read(feedback.as_slice())? else { return Ok(None) };
-        let mathematics = Rc::clone(&self.mathematics);
-        let table = table.first().copied();
-        let bytes = mathematics.refresh(shard, step, &loaded.state, &inputs, table);
-        Ok(Some(Input::Refreshed { shard, load, step, batch: keep(&*mathematics, store, bytes) }))
+        let bytes =
+            self.mathematics.refresh(shard, step, &loaded.state, &inputs, table.first().copied());
+        Ok(Some(Input::Refreshed { shard, load, step, batch: self.keep(store, bytes) }))
     }
-}
-
-fn keep(mathematics: &dyn Mathematics, store: &mut Store, bytes: Vec<u8>) -> BlobRef {
-    let blob = blob(mathematics, &bytes);
-    store.insert(blob.hash, bytes);
-    blob
 }
 
 /// Steps between two reports of the speed.
@@ -419,15 +409,12 @@ impl Speedometer {
         if self.steps < STEPS && !has_dropped {
             return None;
         }
-        self.reported = match self.reported {
+        let reported = match self.reported {
             old if old == 0 || has_dropped => measured,
             old => (old * (100 - NEWEST_PERCENT) + measured * NEWEST_PERCENT) / 100,
         };
-        self.steps = 0;
-        self.work = 0;
-        self.us = 0;
-        self.longest_us = 0;
-        Some(self.reported.max(1))
+        *self = Self { reported, ..Self::default() };
+        Some(reported.max(1))
     }
 }
 

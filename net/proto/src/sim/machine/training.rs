@@ -122,7 +122,7 @@ pub(crate) fn score_on(stage: &mut Stage, node: usize) -> Result<Option<Input>, 
         stage.events.push(stage.now().after_us(us), Event::ScoringSlice { node });
         return Ok(None);
     }
-    let (job, continues) = stage.nodes[node].trainer.end_background();
+    let (job, continues) = stage.nodes[node].trainer.scorer().take();
     if continues {
         stage.events.push(stage.now(), Event::ScoringSlice { node });
     }
