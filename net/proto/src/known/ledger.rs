@@ -87,9 +87,7 @@ impl Known {
     pub(crate) fn seal(&self) -> Option<Seal> {
         self.own.sealed?;
         let ends = self.held_at(self.plan.steps)?.iter().map(|end| end.blob.hash).collect();
-        let mut departed = Vec::from_iter(self.ledger.duties().iter().filter_map(Duty::maker));
-        departed.sort_unstable();
-        departed.dedup();
+        let departed = self.ledger.duties().iter().filter_map(Duty::maker).collect();
         Some(Seal { ends, ledger: self.ledger.page_from(0), departed })
     }
 

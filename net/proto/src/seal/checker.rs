@@ -45,6 +45,8 @@ pub(crate) struct Checker {
     /// The checks that were handed to the shell.
     begun: u64,
     due: Turns<Duty>,
+    /// The due duties for which this peer's turn has come.
+    mine: Turns<Duty>,
     own: BTreeSet<Scope>,
     next_look: Time,
     was_trained: bool,
@@ -98,10 +100,13 @@ impl Checker {
         }
         self.begin(known, out);
 
-        let is_sample = self.job.as_ref().is_some_and(|job| job.duty.reason == Reason::Sample);
-        if is_sample {
+        if self.has_job(Reason::Sample) {
             self.time_share.update(has_trainers_to_spare(known), known);
         }
+    }
+
+    fn has_job(&self, reason: Reason) -> bool {
+        self.job.as_ref().is_some_and(|job| job.duty.reason == reason)
     }
 
     fn is_wanted(&self, job: &Job, known: &Known) -> bool {
@@ -113,7 +118,7 @@ impl Checker {
 
     /// Takes the most pressing duty whose turn has come. Of running checks, only an idle one gives way to it.
     fn choose(&mut self, known: &Known, out: &mut Outbox) {
-        let is_idle = self.job.as_ref().is_some_and(|job| job.duty.reason == Reason::Idle);
+        let is_idle = self.has_job(Reason::Idle);
         if !is_idle && self.job.as_ref().is_some_and(|job| job.number.is_some()) {
             return;
         }
@@ -126,7 +131,12 @@ impl Checker {
         );
         // Peers would all begin with the same sample, so each prefers those at which its turn is early.
         ready.sort_by_key(|&(duty, turn_ms)| (duty.reason == Reason::Sample).then_some(turn_ms));
-        let next = ready.into_iter().find_map(|(duty, turn_ms)| self.job_for(duty, turn_ms, known));
+        ready.retain(|&(duty, turn_ms)| {
+            self.due.turn(duty, known.now(), 1) >= turn_ms
+                || self.job.as_ref().is_some_and(|job| job.duty == duty)
+        });
+        self.mine.track(ready.iter().map(|(duty, _)| *duty), known.now());
+        let next = ready.into_iter().find_map(|(duty, _)| self.job_for(duty, known));
         let can_go_on = self.job.as_ref().is_some_and(|job| {
             job.number.is_some() || Work::with_starts(job.work.scope, known).is_some()
         });
@@ -137,17 +147,18 @@ impl Checker {
         self.job = next.or_else(|| self.idle_job(known));
     }
 
-    fn job_for(&self, duty: Duty, turn_ms: u64, known: &Known) -> Option<Job> {
-        let waited_ms = self.due.turn(duty, known.now(), 1);
-        let is_taken = self.job.as_ref().is_some_and(|job| job.duty == duty);
-        if waited_ms < turn_ms && !is_taken {
+    fn job_for(&self, duty: Duty, known: &Known) -> Option<Job> {
+        let is_fresh =
+            |turns: &Turns<Duty>| turns.turn(duty, known.now(), known.config().silent_ms) == 0;
+        // If a peer with an earlier turn fails, the maker's turn may come at the same moment. It must be heard first.
+        if turns::is_repeat(&duty, known) && is_fresh(&self.mine) {
             return None;
         }
 
         let is_spoiled = |since| self.failures.get(&since).is_some_and(|it| *it >= MAX_FAILURES);
         let work = Work::of(&duty, is_spoiled, known)?;
         // The starts and results may only be late.
-        let is_premature = work.is_detour(&duty) && waited_ms < known.config().silent_ms;
+        let is_premature = work.is_detour(&duty) && is_fresh(&self.due);
         (!is_premature).then_some(Job { duty, work, number: None })
     }
 
@@ -294,7 +305,6 @@ impl Checker {
 
     pub(crate) fn view(&self, known: &Known) -> ChecksView {
         let job = self.job.as_ref();
-        let is_sample = job.is_some_and(|job| job.duty.reason == Reason::Sample);
         let is_running = job.is_some_and(|job| job.number.is_some());
         let starts = job.into_iter().flat_map(|job| &job.work.starts);
         ChecksView {
@@ -302,7 +312,7 @@ impl Checker {
             is_open: self.duties(known).next().is_some(),
             is_checking: job.is_some_and(|job| job.duty.reason != Reason::Idle),
             is_urgent: job.is_some() && !self.yields_to_training(known),
-            is_long: is_running && is_sample && self.time_share.is_long(),
+            is_long: is_running && self.has_job(Reason::Sample) && self.time_share.is_long(),
             counts: self.counts,
         }
     }

@@ -21,6 +21,8 @@ mod tests;
 mod turns;
 mod verdicts;
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{Hash, NodeId, RunPlan};
@@ -35,13 +37,13 @@ pub struct Seal {
     /// Who trained, and what was recomputed.
     pub ledger: Page,
     /// The machines of a federated run that left with a check open. Nobody else has their data.
-    pub departed: Vec<NodeId>,
+    pub departed: BTreeSet<NodeId>,
 }
 
 impl Seal {
     /// The seal of a run that is not federated.
     pub fn new(ends: Vec<Hash>, ledger: Page) -> Self {
-        Self { ends, ledger, departed: Vec::new() }
+        Self { ends, ledger, departed: BTreeSet::new() }
     }
 
     /// Whether its signed receipts suffice for the model of these final checkpoints.

@@ -1,11 +1,12 @@
 //! Tests of the ledger: its duties, its verdicts and its merging.
 
+use super::checker::Checker;
 use super::duty::Reason;
 use super::ledger::Ledger;
-use crate::testing::{A, B, C, ME, blob, by_chapter, chain, merged, receipt, signed};
+use crate::testing::{A, B, C, ME, Scene, blob, by_chapter, chain, merged, receipt, signed};
 use crate::{
-    Claim, Comparison, Depth, NodeId, Outcome, OwnWork, Receipt, RunPlan, Scope, Seal, ShardId,
-    SoloLedger, Unkeyed,
+    Claim, Comparison, Depth, NodeId, Outcome, Output, OwnWork, Receipt, RunPlan, Scope, Seal,
+    ShardId, SoloLedger, Unkeyed,
 };
 
 fn plan() -> RunPlan {
@@ -49,7 +50,7 @@ fn open(ledger: &mut Ledger) -> Vec<(Reason, u64)> {
 
 fn holds(ledger: &Ledger) -> bool {
     let ends = vec![blob("end").hash];
-    let seal = Seal { ends: ends.clone(), ledger: ledger.page_from(0), departed: vec![A, B] };
+    let seal = Seal { ends: ends.clone(), ledger: ledger.page_from(0), departed: [A, B].into() };
     assert!(!seal.holds(&ledger.plan, &[blob("other").hash], &Unkeyed));
     seal.holds(&ledger.plan, &ends, &Unkeyed)
 }
@@ -135,6 +136,43 @@ fn a_repeated_dissent_discards_all_work_unless_the_maker_insists() {
     }
 }
 
+/// This peer has dissented from B's first result, with a receipt for each entry of `contested`.
+fn after_dissents(contested: &[bool]) -> Scene {
+    let mut scene = Scene::new(plan());
+    for (number, &is_contested) in (0..).zip(contested) {
+        let dissent = vote(ME, "wrong", true);
+        let comparison = dissent.comparison.map(|it| Comparison { is_contested, ..it });
+        let receipt = Receipt { number, scope: first_layer(0), comparison, ..dissent };
+        scene.known.learn_receipt(signed(receipt), &Unkeyed);
+    }
+    scene
+}
+
+/// The pauses of `silent_ms` until this peer begins a check; `None` if it does not within a hundred.
+fn pauses_until_check(mut scene: Scene) -> Option<u64> {
+    let mut checker = Checker::default();
+    (0..100).find(|_| {
+        scene.update();
+        checker.settle(&scene.known, &mut scene.out);
+        scene.wait(scene.known.config().silent_ms);
+        scene.outputs().iter().any(|output| matches!(output, Output::Check { .. }))
+    })
+}
+
+#[test]
+fn a_dissent_is_repeated_only_after_a_pause_even_if_no_turn_comes_earlier() {
+    assert_eq!(pauses_until_check(after_dissents(&[false])), Some(1));
+}
+
+#[test]
+fn a_dissent_that_deferred_to_its_maker_is_repeated_if_the_maker_leaves() {
+    assert_eq!(pauses_until_check(after_dissents(&[false, true])), Some(1));
+
+    let mut with_maker = after_dissents(&[false, true]);
+    with_maker.meet_all(&[B]);
+    assert_eq!(pauses_until_check(with_maker), None);
+}
+
 #[test]
 fn a_receipt_vouches_only_for_the_machines_that_it_names() {
     let mut ledger = trained(plan());
@@ -186,6 +224,21 @@ fn a_result_from_other_inputs_is_done_again_and_nobody_is_named() {
     assert_ne!(tally.basis(60), 0);
     let last = tally.account(B).map(|account| (account.last.since, account.last.chapter));
     assert_eq!(last, Some((40, 59)), "its last result that stays is unknown");
+}
+
+#[test]
+fn one_wrong_input_counts_once_however_many_results_it_spoils() {
+    let mut ledger = trained(plan());
+    for chapter in [60, 59] {
+        for checker in [A, C] {
+            let dissent = vote(checker, "wrong", false);
+            let mut comparison = dissent.comparison.unwrap();
+            comparison.claim.hash = blob(&format!("chapter {chapter}")).hash;
+            let scope = first_layer(chapter);
+            add(&mut ledger, Receipt { scope, comparison: Some(comparison), ..dissent });
+        }
+    }
+    assert_eq!((ledger.take_discarded(), ledger.faulty().len()), (Some(59), 0));
 }
 
 #[test]

@@ -155,7 +155,12 @@ fn fitness(duty: &Duty, id: NodeId, is_slow: bool, known: &Known) -> Fitness {
     let ledger = known.ledger();
     if let Reason::Dispute(comparison) = duty.reason {
         let is_maker = id == comparison.claim.by;
-        let own = ledger.votes(duty.scope.chapter, comparison.claim).filter(|it| it.checker == id);
+        let votes = || ledger.votes(duty.scope.chapter, comparison.claim);
+        // A vote is cast again if it has deferred to a maker that has left without an answer.
+        let is_defended = known.workers_and_me().any(|it| it == comparison.claim.by)
+            || votes().any(|it| !it.comparison.differs());
+        let own =
+            votes().filter(|it| it.checker == id && (is_defended || !it.comparison.is_contested));
         return match own.count() + usize::from(is_maker) {
             0 if is_slow => Fitness::Trainer,
             0 => Fitness::Spare,
@@ -224,6 +229,11 @@ pub(super) fn volunteers(chapter: u64, known: &Known) -> bool {
     let turn = chapter.checked_rem(free.len() as u64);
     known.ledger().tally().percent(chapter) < ALL
         && turn.is_some_and(|turn| free[turn as usize] == known.me())
+}
+
+/// Whether this peer has voted in the dispute before.
+pub(super) fn is_repeat(duty: &Duty, known: &Known) -> bool {
+    duty.is_dispute() && fitness(duty, known.me(), false, known) == Fitness::Slow
 }
 
 /// Whether every worker has computed a disputed result twice, and got its own result both times.

@@ -48,7 +48,8 @@ type Subject = (u64, u64, Claim);
 #[derive(Debug, Default)]
 pub(super) struct Verdicts {
     votes: BTreeMap<Subject, Vec<Vote>>,
-    /// Each machine's wrong results that could not be laid to it, by their digests.
+    /// Each machine's wrong results that could not be laid to it, by their basis. One wrong input spoils all results
+    /// until the next discard, so they count once.
     excused: BTreeMap<NodeId, BTreeSet<u64>>,
     faulty: BTreeSet<NodeId>,
 }
@@ -74,8 +75,7 @@ impl Verdicts {
         self.faulty.extend(outvoted(claim, votes));
 
         let name = [&claim.hash.0[..], &claim.by.0, &basis.to_le_bytes()].concat();
-        let digest = Hash::of(&name).head();
-        let cause = Cause::Result(digest);
+        let cause = Cause::Result(Hash::of(&name).head());
         let excused = self.excused.entry(claim.by).or_default();
         let mut discards = Vec::new();
         for dissent in votes.iter().filter(|vote| vote.comparison.differs()) {
@@ -92,7 +92,7 @@ impl Verdicts {
                 discards.push(Discard { chapter: 0, cause });
             }
             if since == chapter && (is_unanswered || dissent.is_seconded(votes)) {
-                excused.insert(digest);
+                excused.insert(basis);
             }
         }
 
