@@ -170,9 +170,10 @@ impl Known {
             return false;
         }
 
-        // Merging is a small part of a trainer's work, and a whole chapter would be expensive to check.
+        // A whole chapter is expensive to check, so a merge between a machine's first and last branch is not its result.
         let account = self.ledger.tally().account(by);
-        let is_trainer = is_merge && account.is_some_and(|it| it.first.chapter <= chapter);
+        let is_trainer = is_merge
+            && account.is_some_and(|it| (it.first.chapter..=it.last.chapter).contains(&chapter));
         let is_inherited = step <= self.ledger.tally().inherited;
         let claim = Claim { shard, branch: None, by, from, hash: blob.hash };
         if !self.enter(chapter, claim, !is_trainer && !is_inherited, out) {
