@@ -45,8 +45,8 @@ pub(crate) struct Checker {
     /// The checks that were handed to the shell.
     begun: u64,
     due: Turns<Duty>,
-    /// The due duties for which this peer's turn has come.
-    mine: Turns<Duty>,
+    /// The duties whose turn has come, but whose work begins only after a pause.
+    delayed: Turns<Duty>,
     own: BTreeSet<Scope>,
     next_look: Time,
     was_trained: bool,
@@ -86,9 +86,9 @@ impl Checker {
         }
 
         let due = BTreeSet::from_iter(self.duties(known).filter(|it| turns::is_due(it, known)));
-        let is_trained = known.is_trained();
-        let has_news = std::mem::replace(&mut self.was_trained, is_trained) != is_trained
-            || !self.due.waiting().eq(due.iter().copied());
+        let has_news =
+            self.was_trained != known.is_trained() || !self.due.waiting().eq(due.iter().copied());
+        self.was_trained = known.is_trained();
         self.due.track(due, known.now());
         if self.job.as_ref().is_some_and(|job| !self.is_wanted(job, known)) {
             self.stop(out);
@@ -131,12 +131,23 @@ impl Checker {
         );
         // Peers would all begin with the same sample, so each prefers those at which its turn is early.
         ready.sort_by_key(|&(duty, turn_ms)| (duty.reason == Reason::Sample).then_some(turn_ms));
-        ready.retain(|&(duty, turn_ms)| {
-            self.due.turn(duty, known.now(), 1) >= turn_ms
-                || self.job.as_ref().is_some_and(|job| job.duty == duty)
-        });
-        self.mine.track(ready.iter().map(|(duty, _)| *duty), known.now());
-        let next = ready.into_iter().find_map(|(duty, _)| self.job_for(duty, known));
+        let mut delayed = Vec::new();
+        let mut next = None;
+        for (duty, turn_ms) in ready {
+            let Some(job) = self.job_for(duty, turn_ms, known) else { continue };
+            // A detour waits, because the starts and results may only be late. A repeated dissent waits, because the
+            // maker's turn may have come at the same moment.
+            if job.work.is_detour(&duty) || turns::is_repeat(&duty, known) {
+                delayed.push(duty);
+                if self.delayed.turn(duty, known.now(), known.config().silent_ms) == 0 {
+                    continue;
+                }
+            }
+            next = Some(job);
+            break;
+        }
+        self.delayed.track(delayed, known.now());
+
         let can_go_on = self.job.as_ref().is_some_and(|job| {
             job.number.is_some() || Work::with_starts(job.work.scope, known).is_some()
         });
@@ -147,19 +158,14 @@ impl Checker {
         self.job = next.or_else(|| self.idle_job(known));
     }
 
-    fn job_for(&self, duty: Duty, known: &Known) -> Option<Job> {
-        let is_fresh =
-            |turns: &Turns<Duty>| turns.turn(duty, known.now(), known.config().silent_ms) == 0;
-        // If a peer with an earlier turn fails, the maker's turn may come at the same moment. It must be heard first.
-        if turns::is_repeat(&duty, known) && is_fresh(&self.mine) {
+    fn job_for(&self, duty: Duty, turn_ms: u64, known: &Known) -> Option<Job> {
+        let is_taken = self.job.as_ref().is_some_and(|job| job.duty == duty);
+        if self.due.turn(duty, known.now(), 1) < turn_ms && !is_taken {
             return None;
         }
 
         let is_spoiled = |since| self.failures.get(&since).is_some_and(|it| *it >= MAX_FAILURES);
-        let work = Work::of(&duty, is_spoiled, known)?;
-        // The starts and results may only be late.
-        let is_premature = work.is_detour(&duty) && is_fresh(&self.due);
-        (!is_premature).then_some(Job { duty, work, number: None })
+        Some(Job { duty, work: Work::of(&duty, is_spoiled, known)?, number: None })
     }
 
     /// The earliest chapter that a spare peer can still check.
@@ -251,12 +257,12 @@ impl Checker {
 
     fn report_deadlock(&mut self, known: &Known, out: &mut Outbox) {
         let deadlock = self.due.waiting().find(|duty| turns::is_deadlocked(duty, known));
-        let has_told = std::mem::replace(&mut self.has_told_deadlock, deadlock.is_some());
         if let Some(duty) = deadlock
-            && !has_told
+            && !self.has_told_deadlock
         {
             out.notify(Notice::Undecided { chapter: duty.scope.chapter });
         }
+        self.has_told_deadlock = deadlock.is_some();
     }
 
     /// The results of `chapter` and of all later ones are void.
