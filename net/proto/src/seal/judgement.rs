@@ -195,8 +195,7 @@ fn exact_scope(duty: &Duty, known: &Known) -> Option<Scope> {
     let claims = known.claims();
     let scope = duty.scope;
     let knows_maker = duty.maker().is_none_or(|maker| claims.has_maker(scope, maker));
-    let has_results = knows_maker && claims.has_all(scope, known.plan());
-    if has_results || duty.is_dispute() {
+    if duty.is_dispute() || (knows_maker && claims.has_all(scope, known.plan())) {
         return Some(scope);
     }
     Some(Scope { branch: None, ..scope }).filter(|all| claims.has_all(*all, known.plan()))

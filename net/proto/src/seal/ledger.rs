@@ -209,13 +209,9 @@ impl Ledger {
         self.version += 1;
         let faulty = self.faulty().len();
         let Scope { chapter, since, .. } = receipt.scope;
-        match receipt.outcome {
-            Outcome::Equal => {
-                let key = (since == chapter).then_some(chapter);
-                self.passed.entry(key).or_default().push(self.receipts.len());
-            }
-            Outcome::Unconfirmed => {}
-            Outcome::WrongAnswer => self.verdicts.convict(receipt.checker),
+        if receipt.outcome == Outcome::Equal {
+            let key = (since == chapter).then_some(chapter);
+            self.passed.entry(key).or_default().push(self.receipts.len());
         }
         for discard in self.verdicts.add(&receipt) {
             self.discard(discard);
@@ -266,13 +262,10 @@ impl Ledger {
     }
 
     fn discard_faulty_work(&mut self) {
-        let accounts = self.tally.accounts.iter().filter(|account| self.is_faulty(account.machine));
-        let discards = accounts.map(|account| Discard {
-            chapter: account.first.chapter,
-            cause: Cause::Machine(account.machine),
-        });
-        for discard in Vec::from_iter(discards) {
-            self.discard(discard);
+        for Account { machine, first, .. } in self.tally.accounts.clone() {
+            if self.is_faulty(machine) {
+                self.discard(Discard { chapter: first.chapter, cause: Cause::Machine(machine) });
+            }
         }
     }
 

@@ -81,6 +81,5 @@ impl LedgerSync {
 }
 
 fn request(peer: NodeId, known: &Known, out: &mut Outbox) {
-    let counts = known.ledger().counts().iter().map(|(id, count)| (*id, *count));
-    out.send(peer, Message::LedgerWanted(counts.collect()));
+    out.send(peer, Message::LedgerWanted(Vec::from_iter(known.ledger().counts().clone())));
 }

@@ -211,11 +211,10 @@ fn distances(duty: &Duty, peers: &[Candidate], known: &Known) -> Vec<u64> {
 
 /// Whether a machine has no task, and has had none for a round of the pipeline.
 pub(super) fn is_spare(id: NodeId, known: &Known) -> bool {
-    let ledger = known.ledger();
     let round = known.plan().shard_count() as u64 + 1;
-    let account = ledger.tally().account(id);
+    let account = known.ledger().tally().account(id);
     known.leases().of(id).next().is_none()
-        && account.is_none_or(|it| it.last.chapter + round < ledger.finished_chapters())
+        && account.is_none_or(|it| it.last.chapter + round < known.ledger().finished_chapters())
 }
 
 /// Whether this peer is the spare one that should check `chapter` unasked. On a weak link its fetches would not be free.

@@ -5,12 +5,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::receipt::{Claim, Comparison, Receipt, Scope};
+use super::receipt::{Claim, Comparison, Outcome, Receipt, Scope};
 use super::tally::{Cause, Discard};
 use crate::{Hash, MachineKey, NodeId};
 
 /// Wrong results that a wrong input may excuse. One more convicts their maker.
 const MAX_EXCUSES: usize = 1;
+
+/// Dissents that a node may repeat against silent makers. After that it is the likelier one to err, and another must agree.
+const MAX_REPEATS: usize = 4;
 
 /// One recomputation of a disputed result.
 #[derive(Clone, Copy, Debug)]
@@ -19,6 +22,8 @@ pub(super) struct Vote {
     machine: MachineKey,
     scope: Scope,
     pub(super) comparison: Comparison,
+    /// Whether it can count against a result that no other machine has recomputed.
+    counts_alone: bool,
 }
 
 impl Vote {
@@ -29,7 +34,7 @@ impl Vote {
 
     /// Whether it was repeated while nobody defended the result. A checker repeats its dissent only after the maker's turn.
     fn is_unanswered(self, votes: &[Self]) -> bool {
-        let uncontested = self.backing(votes).filter(|it| !it.comparison.is_contested);
+        let uncontested = self.backing(votes).filter(|it| it.counts_alone);
         let repeats =
             uncontested.filter(|it| !self.comparison.is_direct || it.checker == self.checker);
         repeats.count() > 1
@@ -38,7 +43,9 @@ impl Vote {
     /// Whether another machine, or the maker itself, found the same bytes.
     fn is_seconded(self, votes: &[Self]) -> bool {
         let maker = self.comparison.claim.by;
-        self.backing(votes).any(|it| it.machine != self.machine || it.checker == maker)
+        self.backing(votes).any(|it| {
+            (it.machine != self.machine && it.checker != self.checker) || it.checker == maker
+        })
     }
 }
 
@@ -51,6 +58,8 @@ pub(super) struct Verdicts {
     /// Each machine's wrong results that could not be laid to it, by their basis. One wrong input spoils all results
     /// until the next discard, so they count once.
     excused: BTreeMap<NodeId, BTreeSet<u64>>,
+    /// The repeated dissents of each checker. Its receipts come in order, so all peers count alike.
+    repeats: BTreeMap<NodeId, usize>,
     faulty: BTreeSet<NodeId>,
 }
 
@@ -59,19 +68,23 @@ impl Verdicts {
         &self.faulty
     }
 
-    pub(super) fn convict(&mut self, machine: NodeId) {
-        self.faulty.insert(machine);
-    }
-
     /// Counts a receipt. Returns the work to discard because a result is wrong, whoever is at fault.
     pub(super) fn add(&mut self, receipt: &Receipt) -> Vec<Discard> {
+        if receipt.outcome == Outcome::WrongAnswer {
+            self.faulty.insert(receipt.checker);
+        }
         let Receipt { checker, machine, scope, basis, comparison: Some(comparison), .. } = *receipt
         else {
             return Vec::new();
         };
         let claim = comparison.claim;
         let votes = self.votes.entry((scope.chapter, basis, claim)).or_default();
-        votes.push(Vote { checker, machine, scope, comparison });
+        let repeats = self.repeats.entry(checker).or_default();
+        let counts_alone = !comparison.is_contested && *repeats < MAX_REPEATS;
+        if counts_alone && votes.iter().any(|it| it.checker == checker) {
+            *repeats += 1;
+        }
+        votes.push(Vote { checker, machine, scope, comparison, counts_alone });
         self.faulty.extend(outvoted(claim, votes));
 
         let name = [&claim.hash.0[..], &claim.by.0, &basis.to_le_bytes()].concat();
