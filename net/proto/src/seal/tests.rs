@@ -138,17 +138,19 @@ fn a_repeated_dissent_discards_all_work_unless_the_maker_insists() {
 
 #[test]
 fn one_machines_word_discards_a_run_only_so_often() {
-    let mut ledger = trained(plan());
-    for number in 0..20 {
-        let dissent = vote(C, "wrong", true);
-        let mut comparison = dissent.comparison.unwrap();
-        comparison.claim.hash = blob(&format!("result {number}")).hash;
-        for key in [A, C] {
-            let comparison = Some(comparison);
-            add(&mut ledger, Receipt { machine: key.0, comparison, ..dissent.clone() });
+    for (keys, discards) in [([C, C], 4), ([A, C], 0)] {
+        let mut ledger = trained(plan());
+        for number in 0..20 {
+            let dissent = vote(C, "wrong", true);
+            let mut comparison = dissent.comparison.unwrap();
+            comparison.claim.hash = blob(&format!("result {number}")).hash;
+            for key in keys {
+                let comparison = Some(comparison);
+                add(&mut ledger, Receipt { machine: key.0, comparison, ..dissent.clone() });
+            }
         }
+        assert_eq!((ledger.tally().discards.len(), ledger.faulty().len()), (discards, 0));
     }
-    assert_eq!((ledger.tally().discards.len(), ledger.faulty().len()), (4, 0));
 }
 
 /// This peer has dissented from B's first result, with a receipt for each entry of `contested`.

@@ -35,16 +35,17 @@ impl Vote {
     /// Whether it was repeated while nobody defended the result. A checker repeats its dissent only after the maker's turn.
     fn is_unanswered(self, votes: &[Self]) -> bool {
         let uncontested = self.backing(votes).filter(|it| it.counts_alone);
-        let repeats =
-            uncontested.filter(|it| !self.comparison.is_direct || it.checker == self.checker);
+        let repeats = uncontested.filter(|it| {
+            !self.comparison.is_direct || (it.checker, it.machine) == (self.checker, self.machine)
+        });
         repeats.count() > 1
     }
 
     /// Whether another machine, or the maker itself, found the same bytes.
     fn is_seconded(self, votes: &[Self]) -> bool {
-        let maker = self.comparison.claim.by;
         self.backing(votes).any(|it| {
-            (it.machine != self.machine && it.checker != self.checker) || it.checker == maker
+            (it.machine != self.machine && it.checker != self.checker)
+                || it.checker == self.comparison.claim.by
         })
     }
 }
