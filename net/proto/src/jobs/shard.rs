@@ -65,7 +65,7 @@ pub(super) fn settle(
     false
 }
 
-/// Whether to skip to a checkpoint of others. A nearer one may be trained sooner than it is fetched.
+/// Whether to skip ahead to a known checkpoint. Over a shorter distance, training may be faster than fetching.
 fn is_far_behind(status: &JobStatus, known: &Known) -> bool {
     known.start(status.shard) > status.done.saturating_add(known.plan().chapter_steps / 2)
 }

@@ -86,9 +86,10 @@ impl Checker {
         }
 
         let due = BTreeSet::from_iter(self.duties(known).filter(|it| turns::is_due(it, known)));
+        let is_trained = known.is_trained();
         let has_news =
-            self.was_trained != known.is_trained() || !self.due.waiting().eq(due.iter().copied());
-        self.was_trained = known.is_trained();
+            self.was_trained != is_trained || !self.due.waiting().eq(due.iter().copied());
+        self.was_trained = is_trained;
         self.due.track(due, known.now());
         if self.job.as_ref().is_some_and(|job| !self.is_wanted(job, known)) {
             self.stop(out);

@@ -156,7 +156,7 @@ fn fitness(duty: &Duty, id: NodeId, is_slow: bool, known: &Known) -> Fitness {
     if let Reason::Dispute(comparison) = duty.reason {
         let is_maker = id == comparison.claim.by;
         let votes = || ledger.votes(duty.scope.chapter, comparison.claim);
-        // A vote is cast again if it has deferred to a maker that has left without an answer.
+        // A vote that was contested only by a maker at work is cast again if that maker leaves without answering.
         let is_defended = known.workers_and_me().any(|it| it == comparison.claim.by)
             || votes().any(|it| !it.comparison.differs());
         let own =

@@ -12,7 +12,7 @@ use crate::{Hash, MachineKey, NodeId};
 /// Wrong results that a wrong input may excuse. One more convicts their maker.
 const MAX_EXCUSES: usize = 1;
 
-/// Dissents that a node may repeat against silent makers. After that it is the likelier one to err, and another must agree.
+/// Dissents that a node may repeat against silent makers. Beyond that it is suspect itself, and another must agree.
 const MAX_REPEATS: usize = 4;
 
 /// One recomputation of a disputed result.
@@ -34,8 +34,7 @@ impl Vote {
 
     /// Whether it was repeated while nobody defended the result. A checker repeats its dissent only after the maker's turn.
     fn is_unanswered(self, votes: &[Self]) -> bool {
-        let uncontested = self.backing(votes).filter(|it| it.counts_alone);
-        let repeats = uncontested.filter(|it| {
+        let repeats = self.backing(votes).filter(|it| it.counts_alone).filter(|it| {
             !self.comparison.is_direct || (it.checker, it.machine) == (self.checker, self.machine)
         });
         repeats.count() > 1
@@ -56,7 +55,7 @@ type Subject = (u64, u64, Claim);
 #[derive(Debug, Default)]
 pub(super) struct Verdicts {
     votes: BTreeMap<Subject, Vec<Vote>>,
-    /// Each machine's wrong results that could not be laid to it, by their basis. One wrong input spoils all results
+    /// Each machine's wrong results that could not be blamed on it, by their basis. One wrong input spoils all results
     /// until the next discard, so they count once.
     excused: BTreeMap<NodeId, BTreeSet<u64>>,
     /// The repeated dissents of each checker. Its receipts come in order, so all peers count alike.
