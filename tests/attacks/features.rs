@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 
 use crate::{
     commands::features::{backbone_and_photos, write_many_photos},
-    support::{events, machines::Machines, says},
+    support::{events, limit::within, machines::Machines, says},
 };
 
 const KEYS: usize = 4;
@@ -84,7 +84,7 @@ fn keys_that_vouch_for_each_others_features_are_all_found() {
         drop(ready);
         all_ready.recv().await
     };
-    runtime.block_on(async { tokio::time::timeout(super::BOUND, arrival).await }).unwrap();
+    runtime.block_on(within(super::BOUND, arrival)).unwrap();
     machines.local(0, &["resume"]);
 
     let tally = owner.wait_for("its tally", says("this machine computed the features"));

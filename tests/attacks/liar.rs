@@ -13,7 +13,11 @@ use ffp2p::{
 use ffp2p_proto::{AUDIT_ALL, Config};
 use tokio::sync::mpsc;
 
-use crate::{library::jobs::in_own_home, nodes::ensemble::write_hard_photos, support::inside};
+use crate::{
+    library::jobs::in_own_home,
+    nodes::ensemble::write_hard_photos,
+    support::{inside, limit::within},
+};
 
 /// The name of the node that trains falsely.
 const LIAR: &str = "liar";
@@ -59,9 +63,7 @@ async fn start(
 #[tokio::test(flavor = "multi_thread")]
 async fn false_work_is_found_out_and_done_again() {
     let other = Data::open("digits:2000+200:9").unwrap();
-    tokio::time::timeout(super::BOUND, train_with_a_liar(run(), other))
-        .await
-        .expect("the nodes do not end");
+    within(super::BOUND, train_with_a_liar(run(), other)).await.expect("the nodes do not end");
 }
 
 #[test]
@@ -84,7 +86,7 @@ fn a_forged_branch_of_a_tuning_is_found_out() {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         for _ in 0..MAX_RUNS {
             let training = train_with_a_liar(honest.clone(), other.data.clone());
-            let bounded = async { tokio::time::timeout(super::BOUND, training).await };
+            let bounded = within(super::BOUND, training);
             let failed = runtime.block_on(bounded).expect("the nodes do not end");
             // The model was right, so without a verdict no forged branch was used.
             if !failed.is_empty() {

@@ -26,7 +26,7 @@ use ffp2p_proto::{
 };
 use tokio::sync::{Mutex, mpsc};
 
-use crate::support::inside;
+use crate::support::{inside, limit::within};
 
 /// The share of others' work that each node checks, percent.
 const SOME: u64 = 5;
@@ -101,7 +101,7 @@ async fn withstand_all(run: Run, honest: usize, audit_percent: u64, attacks: &[A
     for _ in 0..honest {
         let node = start(run.clone(), listen.clone(), audit_percent, tell.clone()).await;
         nodes.push(tokio::spawn(node.run(mpsc::channel(1).1)));
-        while let Some(said) = tokio::time::timeout(BOUND, told.recv()).await.expect("no start") {
+        while let Some(said) = within(BOUND, told.recv()).await.expect("no start") {
             if let NodeEvent::Ready(at) = said {
                 listen.extend(at);
                 break;
@@ -109,13 +109,13 @@ async fn withstand_all(run: Run, honest: usize, audit_percent: u64, attacks: &[A
         }
     }
     drop(tell);
-    tokio::time::timeout(BOUND, told.recv()).await.expect("no chapter is done");
+    within(BOUND, told.recv()).await.expect("no chapter is done");
     let mut attackers = tokio::task::JoinSet::new();
     for attack in attacks {
         attackers.spawn(Attacker::start(&run, listen.clone()).await.run(*attack));
     }
     for node in nodes {
-        let end = tokio::time::timeout(BOUND, node).await.expect("the run does not end");
+        let end = within(BOUND, node).await.expect("the run does not end");
         assert_eq!(end.unwrap().unwrap(), Ending::Done(alone));
     }
     RECOMPUTED.load(Ordering::Relaxed)

@@ -173,14 +173,14 @@ fn an_idle_machine_joins_a_long_last_run() {
     owner
         .wait_for("a team", |event| is_on("training", OWNER)(event) && is_on("training", 1)(event));
 
-    // On busy cores, each whole run takes longer than one wait may.
+    // On a slow processor, each whole run takes longer than one wait may.
     for percent in [25, 50, 75] {
         owner.wait_for("progress", |event| event["percent"].as_u64() >= Some(percent));
     }
     let found = owner.wait("comparison");
     assert_eq!(owner.end(), 0);
 
-    let train = [&["train", "--json", "--seed=1"], &words[..3]].concat();
+    let train = [&["train", "--json", "--threads=1", "--seed=1"], &words[..3]].concat();
     let mut alone = Node::start(machines.local_command(ALONE, &train));
     assert_eq!(alone.wait("ready")["run"], found["runs"][0]["run"]);
     for epoch in (200..1200).step_by(200) {

@@ -18,6 +18,7 @@ use tempfile::TempDir;
 use super::{
     ffp2p,
     lan::{Lan, address},
+    limit::Limit,
     process,
 };
 
@@ -62,6 +63,7 @@ pub(crate) struct Cluster {
     said: Receiver<NodeEvent>,
     log: VecDeque<String>,
     begun: Instant,
+    limit: Limit,
 }
 
 impl Cluster {
@@ -79,8 +81,8 @@ impl Cluster {
         let (say, said) = sync_channel(LINES);
         let slots = (0..nodes).map(|_| None).collect();
         let log = VecDeque::new();
-        let begun = Instant::now();
-        let mut cluster = Self { args, lan, folder, slots, lives: 0, say, said, log, begun };
+        let (begun, limit) = (Instant::now(), Limit::new(BOUND));
+        let mut cluster = Self { args, lan, folder, slots, lives: 0, say, said, log, begun, limit };
         (0..nodes).for_each(|slot| cluster.revive(slot));
         cluster
     }
@@ -194,8 +196,7 @@ impl Cluster {
     /// The next event of any node.
     pub(crate) fn hear(&mut self) -> NodeEvent {
         loop {
-            let left = BOUND.saturating_sub(self.begun.elapsed());
-            let Ok(said) = self.said.recv_timeout(left) else {
+            let Ok(said) = self.limit.receive(&self.said) else {
                 panic!("not through in time; {:?} live; {}", self.living(), self.report());
             };
             let is_error = |line: &str| line.contains("panicked") || line.contains("ERROR");

@@ -7,6 +7,7 @@ pub(crate) mod chance;
 pub(crate) mod cluster;
 pub(crate) mod inside;
 pub(crate) mod lan;
+pub(crate) mod limit;
 pub(crate) mod machines;
 pub(crate) mod mathematics;
 pub(crate) mod process;
@@ -19,9 +20,10 @@ use std::{
     path::Path,
     process::{Child, Command, Stdio},
     sync::mpsc::{Receiver, channel},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
+use limit::Limit;
 use serde_json::Value;
 
 /// After this long without the awaited event a test fails.
@@ -172,10 +174,9 @@ impl Node {
 
     /// Waits for a matching event, and discards earlier ones.
     pub(crate) fn wait_for(&mut self, what: &str, mut is_it: impl FnMut(&Value) -> bool) -> Value {
-        let until = Instant::now() + BOUND;
+        let mut limit = Limit::new(BOUND);
         loop {
-            let left = until.saturating_duration_since(Instant::now());
-            let Some(line) = self.lines.recv_timeout(left).ok().filter(|_| !left.is_zero()) else {
+            let Ok(line) = limit.receive(&self.lines) else {
                 let state = self.child.try_wait();
                 panic!("no {what} from {:?} ({state:?}); last:\n{:#?}", self.child.id(), self.seen);
             };

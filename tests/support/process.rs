@@ -5,8 +5,10 @@ use std::{
     io::{Read as _, Seek as _},
     process::{Child, Command, ExitStatus, Output},
     sync::Once,
-    time::{Duration, Instant},
+    time::Duration,
 };
+
+use super::limit::Limit;
 
 /// A process that has not ended after this long is killed.
 const BOUND: Duration = Duration::from_secs(300);
@@ -42,8 +44,8 @@ fn catch_ignored_signals() {
 
 /// Waits for the end, and calls `meanwhile` now and then; `None` if the process had to be killed.
 pub(crate) fn wait(child: &mut Child, mut meanwhile: impl FnMut()) -> Option<ExitStatus> {
-    let began = Instant::now();
-    while began.elapsed() < BOUND {
+    let mut limit = Limit::new(BOUND);
+    while !limit.is_reached() {
         if let Some(status) = child.try_wait().unwrap() {
             return Some(status);
         }

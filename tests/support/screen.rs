@@ -5,10 +5,9 @@ use std::{
     path::Path,
     process::{Child, Command, Stdio},
     sync::mpsc::{Receiver, RecvTimeoutError, sync_channel},
-    time::Instant,
 };
 
-use super::{BOUND, process};
+use super::{BOUND, limit::Limit, process};
 
 const ROWS: u16 = 50;
 const COLUMNS: u16 = 80;
@@ -62,16 +61,16 @@ impl Screen {
     }
 
     /// False once the command has ended.
-    fn read(&mut self, began: Instant) -> bool {
-        let bytes = self.output.recv_timeout(BOUND.saturating_sub(began.elapsed()));
+    fn read(&mut self, limit: &mut Limit) -> bool {
+        let bytes = limit.receive(&self.output);
         assert_ne!(bytes, Err(RecvTimeoutError::Timeout), "{}", self.text());
         bytes.map(|bytes| self.parser.process(&bytes)).is_ok()
     }
 
     pub(crate) fn wait_for(&mut self, words: &str) -> String {
-        let began = Instant::now();
+        let mut limit = Limit::new(BOUND);
         while !self.text().contains(words) {
-            assert!(self.read(began), "it ended without {words}:\n{}", self.text());
+            assert!(self.read(&mut limit), "it ended without {words}:\n{}", self.text());
         }
         self.text()
     }
@@ -86,8 +85,8 @@ impl Screen {
 
     /// What the command leaves behind.
     pub(crate) fn end(mut self, code: i32) -> String {
-        let began = Instant::now();
-        while self.read(began) {}
+        let mut limit = Limit::new(BOUND);
+        while self.read(&mut limit) {}
         assert_eq!(self.child.wait().unwrap().code(), Some(code), "{}", self.text());
         self.text()
     }
