@@ -59,6 +59,8 @@ pub(crate) struct Attacker {
     beats: u64,
     /// Its leases.
     leases: HashMap<Task, Lease>,
+    /// The key of its machine.
+    key: ReceiptKey,
     /// Its receipts so far.
     receipts: u32,
     /// The basis in the last heartbeat that it heard.
@@ -77,7 +79,8 @@ impl Attacker {
         let plan = spec.run_plan();
         let events = Some(events);
         let leases = HashMap::new();
-        Self { plan, spec, net, events, blobs, beats: 0, leases, receipts: 0, basis: 0 }
+        let key = ReceiptKey(Some(Machine::new()));
+        Self { plan, spec, net, events, blobs, beats: 0, leases, key, receipts: 0, basis: 0 }
     }
 
     /// Attacks until it is aborted.
@@ -122,15 +125,19 @@ impl Attacker {
         }
     }
 
+    /// From now on, it signs as another machine.
+    pub(crate) fn change_key(&mut self) {
+        self.key = ReceiptKey(Some(Machine::new()));
+    }
+
     /// Signs that it has recomputed this checkpoint from the same start, and got other bytes.
     pub(crate) fn dispute(&mut self, end: &Checkpoint) {
         let Checkpoint { shard, by, from, basis, blob, .. } = *end;
         let chapter = self.plan.chapter_ending(end.step);
         let claim = Claim { shard, branch: None, by, from, hash: blob.hash };
-        let key = ReceiptKey(Some(Machine::new()));
         let receipt = Receipt {
             checker: self.id(),
-            machine: key.machine().unwrap(),
+            machine: self.key.machine().unwrap(),
             number: self.receipts,
             scope: Scope { chapter, since: chapter, depth: Depth::AllLayers, branch: None },
             basis,
@@ -147,7 +154,7 @@ impl Attacker {
             signature: Vec::new(),
         };
         self.receipts += 1;
-        self.say(Message::Receipt(Box::new(receipt.signed(self.plan.run, &key))));
+        self.say(Message::Receipt(Box::new(receipt.signed(self.plan.run, &self.key))));
     }
 
     /// Takes over the leases in a message; returns the last steps of their chapters.

@@ -50,12 +50,23 @@ fn undelivered(attacker: &mut Attacker, heard: &Message) {
         .for_each(|at| attacker.offer_branches(at, false));
 }
 
-/// Takes credit for the whole run, and disputes true chapters.
+/// Disputes each true chapter twice, before its maker can answer.
+fn repeated_dissent(attacker: &mut Attacker, heard: &Message) {
+    if let Message::Heartbeat(beat) = heard
+        && let Some(end) = beat.held.first()
+    {
+        attacker.dispute(end);
+        attacker.dispute(end);
+    }
+}
+
+/// Takes credit for the whole run, and disputes true chapters, each time with a new key.
 fn false_history(attacker: &mut Attacker, heard: &Message) {
     let Message::Heartbeat(beat) = heard else { return };
     let span = Span { shard: ShardId(0), first: 0, last: u64::MAX, by: attacker.id() };
     attacker.say(Message::Provenance(vec![span]));
     if let Some(end) = beat.held.first() {
+        attacker.change_key();
         attacker.dispute(end);
     }
 }
@@ -81,6 +92,12 @@ async fn false_results_under_a_lease() {
 #[ignore = "long: run by .ci/run"]
 async fn branches_that_are_never_delivered() {
     withstand_all(run(), NODES, SOME, &[undelivered]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: run by .ci/run"]
+async fn one_liar_cannot_have_the_run_repeated_for_ever() {
+    withstand_all(run(), 4, SOME, &[repeated_dissent]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
