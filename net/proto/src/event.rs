@@ -334,7 +334,7 @@ pub enum Notice {
     },
     /// A machine, perhaps this one, was proved to compute wrongly. It gets no more work.
     Faulty(NodeId),
-    /// Two machines keep getting different results, and no third one is there to decide.
+    /// Two machines got different results, and none that is present can decide.
     Undecided {
         /// The chapter, from 0.
         chapter: u64,

@@ -434,7 +434,7 @@ impl Reporter {
             }
             Notice::Undecided { chapter } => {
                 return self.note(format!(
-                    "two machines keep getting different results for chapter {chapter}, so the model gets no seal; let a third machine join, which decides"
+                    "chapter {chapter} gave two different results, and the machines that are here cannot decide, so the model gets no seal; let another machine join, which decides"
                 ));
             }
             Notice::Blame { peer, reason } => {
