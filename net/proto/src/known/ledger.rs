@@ -170,7 +170,7 @@ impl Known {
             return false;
         }
 
-        // A whole chapter is expensive to check, so a merge between a machine's first and last branch is not its result.
+        // A whole chapter is expensive to check, so a merge counts only outside the chapters in which its maker trained.
         let account = self.ledger.tally().account(by);
         let is_trainer = is_merge
             && account.is_some_and(|it| (it.first.chapter..=it.last.chapter).contains(&chapter));

@@ -88,6 +88,11 @@ impl Known {
         self.workers().map(|(id, _)| id).chain([self.me])
     }
 
+    /// The speeds of the other workers and of this peer.
+    pub(crate) fn speeds(&self) -> impl Iterator<Item = (NodeId, u64)> {
+        self.workers().map(|(id, member)| (id, member.speed)).chain([(self.me, self.own.speed)])
+    }
+
     /// The other peers that keep replicas, workers included.
     pub(crate) fn keepers(&self) -> impl Iterator<Item = (NodeId, &Member)> {
         self.peers_from(Part::Keeps)

@@ -197,10 +197,7 @@ fn is_stuck(known: &Known, job: &JobStatus) -> bool {
 /// Whether the shard would make `target` the busiest peer, because it has yet to pass its own shards on.
 fn overloads(known: &Known, (shard, target): Move, speed: u64) -> bool {
     let open = known.open_chapters();
-    let others = known.workers().map(|(id, member)| (id, member.speed));
-    let times = others
-        .chain([(known.me(), known.own().speed)])
-        .map(|(id, speed)| time(known.work_of(id, &open), speed));
+    let times = known.speeds().map(|(id, speed)| time(known.work_of(id, &open), speed));
     let with_shard = known.work_of(target, &open).saturating_add(known.plan().cost(shard));
     speed > 0 && times.max().is_some_and(|busiest| time(with_shard, speed) > busiest)
 }

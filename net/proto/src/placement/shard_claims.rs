@@ -99,12 +99,10 @@ impl ShardClaims {
 
     /// Whether the run is just starting and a speed is unknown. A peer's claims can arrive before its speed.
     fn awaits_speeds(&self, known: &Known) -> bool {
-        let others = known.workers().map(|(_, member)| member.speed);
-        let mut speeds = others.chain([known.own().speed]);
         let begun =
             self.begun.is_some_and(|at| known.now().since(at) >= known.heartbeat_interval_ms());
         let patience = known.config().listen_ms.saturating_add(SPEEDS_MS);
-        !begun && speeds.any(|speed| speed == 0) && known.age_ms() < patience
+        !begun && known.speeds().any(|(_, speed)| speed == 0) && known.age_ms() < patience
     }
 }
 

@@ -180,6 +180,7 @@ impl Checker {
             return None;
         }
 
+        let peers = turns::candidates(known);
         let end = known.ledger().finished_chapters();
         let kept = end.saturating_sub(plan.chapter_of(known.history_steps()));
         (self.next_idle.max(kept)..end).find_map(|chapter| {
@@ -188,7 +189,7 @@ impl Checker {
             let is_open = known.ledger().passes(scope).next().is_none()
                 && known.claims().has_all(scope, plan)
                 && turns::is_due(&duty, known)
-                && turns::volunteers(chapter, known);
+                && turns::volunteers(chapter, &peers, known);
             let work = Work::with_starts(scope, known).filter(|_| is_open)?;
             self.next_idle = chapter + 1;
             Some(Job { duty, work, number: None })
@@ -199,8 +200,9 @@ impl Checker {
     fn begin(&mut self, known: &Known, out: &mut Outbox) {
         let Some(job @ Job { number: None, .. }) = &mut self.job else { return };
         let Work { scope, starts } = job.work.clone();
-        let held = starts.iter().map(|start| Some(known.held(start.shard, start.step)?.blob));
-        if !held.eq(starts.iter().map(|start| Some(start.blob))) {
+        if !starts.iter().all(|start| {
+            known.held(start.shard, start.step).is_some_and(|it| it.blob == start.blob)
+        }) {
             return;
         }
 
@@ -237,6 +239,8 @@ impl Checker {
         };
 
         self.next_look = known.now();
+        // If this check was a detour, its pause must not count for the repeat that may follow.
+        self.delayed = Turns::default();
         self.own.retain(|scope| !work.scope.includes(*scope) && *scope != duty.scope);
         if work.scope.depth == Depth::AllLayers {
             self.counts.checked += 1;

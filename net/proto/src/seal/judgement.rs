@@ -159,8 +159,7 @@ impl Work {
 
     fn start(&self, shard: ShardId, known: &Known) -> Option<Hash> {
         let cell = (shard, known.plan().chapter_start(self.scope.since));
-        let start = self.starts.iter().find(|start| (start.shard, start.step) == cell)?;
-        Some(start.blob.hash)
+        Some(self.starts.iter().find(|start| (start.shard, start.step) == cell)?.blob.hash)
     }
 
     /// Whether the maker of a result had the same inputs as this check.

@@ -336,7 +336,7 @@ fn ledgers_agree_whatever_order_their_receipts_came_in() {
 }
 
 #[test]
-fn one_machines_word_discards_nothing() {
+fn a_tally_without_its_receipts_discards_nothing() {
     let mut liar = trained(plan());
     for checker in [A, C] {
         add(&mut liar, vote(checker, "wrong", true));

@@ -7,7 +7,6 @@ use super::duty::{Duty, Reason};
 use super::receipt::{OwnWork, Scope};
 use super::tally::ALL;
 use crate::known::Known;
-use crate::known::trust::delivery::GOOD_LINK;
 use crate::{NodeId, ShardId};
 
 /// A machine is too slow for a check if it needs this many times as long as the fastest, and longer than [`slack_ms`].
@@ -53,9 +52,7 @@ pub(super) struct Candidate {
 
 /// The workers, this peer included, in the order of their keys.
 pub(super) fn candidates(known: &Known) -> Vec<Candidate> {
-    let others = known.workers().filter(|(id, _)| known.standing(*id).gets_work());
-    let all =
-        others.map(|(id, member)| (id, member.speed)).chain([(known.me(), known.own().speed)]);
+    let all = known.speeds().filter(|(id, _)| *id == known.me() || known.standing(*id).gets_work());
     let mut peers = Vec::from_iter(all.map(|(id, speed)| Candidate {
         id,
         speed,
@@ -202,11 +199,10 @@ fn distances(duty: &Duty, peers: &[Candidate], known: &Known) -> Vec<u64> {
     let share = (chapter % (1 << 16) * GOLDEN + step * u64::from(branch.unwrap_or(0))) % (1 << 16);
     let point = ((u128::from(length) * u128::from(share)) >> 16) as u64;
     let mut end = 0;
-    let distances = peers.iter().map(|peer| {
+    Vec::from_iter(peers.iter().map(|peer| {
         end += peer.speed.max(1);
         (end + length - 1 - point) % length
-    });
-    distances.collect()
+    }))
 }
 
 /// Whether a machine has no task, and has had none for a round of the pipeline.
@@ -217,17 +213,17 @@ pub(super) fn is_spare(id: NodeId, known: &Known) -> bool {
         && account.is_none_or(|it| it.last.chapter + round < known.ledger().finished_chapters())
 }
 
-/// Whether this peer is the spare one that should check `chapter` unasked. On a weak link its fetches would not be free.
-pub(super) fn volunteers(chapter: u64, known: &Known) -> bool {
-    let mut free = Vec::from_iter(known.workers_and_me().filter(|id| {
-        !known.is_wireless(*id)
-            && known.link_of(*id).is_none_or(|link| link >= GOOD_LINK)
-            && is_spare(*id, known)
-    }));
-    free.sort_unstable();
-    let turn = chapter.checked_rem(free.len() as u64);
-    known.ledger().tally().percent(chapter) < ALL
-        && turn.is_some_and(|turn| free[turn as usize] == known.me())
+/// Whether this peer is the spare one that should check `chapter` unasked. The check is free only if its fetches leave
+/// the trainers' links idle for half of the time.
+pub(super) fn volunteers(chapter: u64, peers: &[Candidate], known: &Known) -> bool {
+    let (mut spare, trainers): (Vec<&Candidate>, _) =
+        peers.iter().partition(|peer| is_spare(peer.id, known));
+    let speed: u64 = trainers.iter().map(|peer| peer.speed).sum();
+    let chapter_ms = Scope::whole(chapter).work(known.plan()) / speed.max(1);
+    spare.retain(|peer| peer.fetch_ms <= chapter_ms / 2);
+
+    let next = spare.get(chapter as usize % spare.len().max(1));
+    known.ledger().tally().percent(chapter) < ALL && next.is_some_and(|peer| peer.id == known.me())
 }
 
 /// Whether this peer has voted in the dispute before.

@@ -5,7 +5,7 @@ use ffp2p_proto::{AUDIT_ALL, Placement};
 
 use crate::byzantine::audited;
 use crate::support::seeds::drawn;
-use crate::support::{all_return, any_fault, draws, each};
+use crate::support::{Runs, all_return, any_fault, draws, each};
 
 /// A drawn run on shared data, with this many workers. Machine 0 gets `per_mille` of its results wrong.
 fn with_faulty(seed: u64, workers: u64, per_mille: u64) -> Scenario {
@@ -15,6 +15,11 @@ fn with_faulty(seed: u64, workers: u64, per_mille: u64) -> Scenario {
     }
     scenario.machines[0].errs = per_mille;
     scenario
+}
+
+/// In a single run, the faulty machine may get no work that it could spoil.
+fn assert_some_name_it(runs: &Runs) {
+    assert!(!runs.is_sample() || runs.sum(|report| u64::from(report.faulty.contains(&0))) > 0);
 }
 
 #[test]
@@ -27,38 +32,41 @@ fn a_machine_that_is_always_wrong_is_named() {
         scenario
     });
     runs.check("only it is named", |_, report| report.faulty.iter().all(|machine| *machine == 0));
-    assert!(!runs.is_sample() || runs.sum(|report| report.faulty.len() as u64) > 0);
+    assert_some_name_it(&runs);
 }
 
 #[test]
 fn a_machine_that_fails_midway_is_found() {
-    each("a_machine_that_fails_midway_is_found", 100, |seed| {
+    let runs = each("a_machine_that_fails_midway_is_found", 100, |seed| {
         let mut scenario = with_faulty(seed, draws(seed).between(2, 5), 1_000);
         scenario.machines[0].errs_from = scenario.plan.chapters() / 2;
         scenario.config.exit_when_done = seed % 3 == 0;
         scenario
     });
+    assert_some_name_it(&runs);
 }
 
 #[test]
 fn one_wrong_result_in_ten_is_found_where_all_is_checked() {
-    each("one_wrong_result_in_ten_is_found_where_all_is_checked", 100, |seed| {
+    let runs = each("one_wrong_result_in_ten_is_found_where_all_is_checked", 100, |seed| {
         audited(with_faulty(seed, draws(seed).between(2, 5), 100), AUDIT_ALL)
     });
+    assert_some_name_it(&runs);
 }
 
 #[test]
 fn a_third_machine_decides_against_a_faulty_checker() {
-    each("a_third_machine_decides_against_a_faulty_checker", 100, |seed| {
+    let runs = each("a_third_machine_decides_against_a_faulty_checker", 100, |seed| {
         let mut scenario = with_faulty(seed, draws(seed).between(3, 6), 0);
         scenario.machines[0].checks_wrongly = true;
         scenario
     });
+    assert_some_name_it(&runs);
 }
 
 #[test]
 fn a_faulty_machine_is_found_among_kills_cuts_and_pauses() {
-    each("a_faulty_machine_is_found_among_kills_cuts_and_pauses", 200, |seed| {
+    let runs = each("a_faulty_machine_is_found_among_kills_cuts_and_pauses", 200, |seed| {
         let rng = &mut draws(seed);
         let workers = rng.between(3, 5);
         let mut scenario = with_faulty(seed, workers, 1_000);
@@ -71,4 +79,5 @@ fn a_faulty_machine_is_found_among_kills_cuts_and_pauses() {
         }
         all_return(scenario, rng)
     });
+    assert_some_name_it(&runs);
 }

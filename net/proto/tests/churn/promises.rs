@@ -80,6 +80,14 @@ fn eight_machines_check_their_share() {
 }
 
 #[test]
+fn spare_machines_check_nearly_every_chapter() {
+    // Two layers without branches keep two machines busy. A simulated check takes three times as long as its training.
+    let runs =
+        each("spare_machines_check_nearly_every_chapter", 10, |seed| run(seed, 10, (100, 2), 1));
+    runs.check("nine of ten chapters are checked", |_, report| report.checked >= 90);
+}
+
+#[test]
 fn groups_that_never_met_adopt_the_further_state() {
     let runs = each("groups_that_never_met_adopt_the_further_state", 4, |seed| {
         let mut scenario = run(seed, 4, (100, 2), 1 + 3 * (seed % 2) as u16);
