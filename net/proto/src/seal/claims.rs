@@ -73,9 +73,7 @@ impl Claims {
     /// The first chapter from that of `scope` on whose ends are on record.
     pub(crate) fn next_with_ends(&self, scope: Scope, plan: &RunPlan) -> Option<u64> {
         let later = self.0.range((scope.chapter, None, ShardId(0))..);
-        let mut chapters = later.filter_map(|(&(chapter, branch, shard), _)| {
-            (branch.is_none() && shard == ShardId(0)).then_some(chapter)
-        });
+        let mut chapters = later.map(|((chapter, ..), _)| *chapter);
         chapters.find(|&chapter| self.has_all(Scope { chapter, branch: None, ..scope }, plan))
     }
 

@@ -50,9 +50,13 @@ impl Ledger {
         BTreeSet::from_iter(samples.map(|duty| duty.scope.chapter)).len() > MAX_BACKLOG
     }
 
-    /// Whether `chapter` must not begin yet. A finished one whose results are lost has to be trained again to be checked.
+    /// Whether `chapter` must not begin yet. One that any shard has finished may: a checker that lacks earlier results
+    /// needs all shards at a later step.
     pub(crate) fn holds_back(&self, chapter: u64) -> bool {
-        chapter >= self.finished_chapters() && self.has_backlog()
+        self.plan
+            .model_shards()
+            .all(|shard| self.tally().covered(shard) <= self.plan.chapter_start(chapter))
+            && self.has_backlog()
     }
 
     /// Whether the first result of `machine` was recomputed.

@@ -226,6 +226,10 @@ fn a_backlog_holds_back_only_new_chapters() {
     }
     ledger.update_duties();
     assert_eq!([0, 19, 20].map(|chapter| ledger.holds_back(chapter)), [false, false, true]);
+
+    // The other shards may catch up with one that has run ahead.
+    ledger.cover(ShardId(0), 250);
+    assert_eq!([20, 24, 25].map(|chapter| ledger.holds_back(chapter)), [false, false, true]);
 }
 
 #[test]

@@ -72,8 +72,11 @@ impl Known {
 
     /// Whether this peer, or another, is on Wi-Fi.
     pub(crate) fn is_wireless(&self, id: NodeId) -> bool {
-        let member = self.members.get(id);
-        if id == self.me { self.own.is_wireless } else { member.is_some_and(|it| it.is_wireless) }
+        if id == self.me {
+            self.own.is_wireless
+        } else {
+            self.members.get(id).is_some_and(|it| it.is_wireless)
+        }
     }
 
     /// Ranks peers by their links, the best first. Similar ones rank equally, so that they share the load.

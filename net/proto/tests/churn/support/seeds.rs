@@ -18,7 +18,7 @@ const FIRST_FRESH: u64 = 1 << 32;
 const REGRESSIONS: &[(&str, &[u64])] = &[
     ("a_broken_link_stops_nothing_however_long_peers_listen", &[5_554_125_277]),
     ("bluffs_are_found_in_every_placement", &[5_128_124_703]),
-    ("no_audit_accuses_an_honest_peer", &[7_044_392_046]),
+    ("no_audit_accuses_an_honest_peer", &[5_277_237_109, 7_044_392_046]),
     ("one_pauses_for_ever", &[7_908_018_207]),
     ("pauses_and_other_faults", &[7_147_623_646, 8_195_954_675]),
     ("a_finished_branch_outlives_its_maker", &[910_003]),
