@@ -105,10 +105,11 @@ fn can_train(job: &Job, inputs: &Inputs, known: &Known) -> bool {
     let fed = inputs.here(next).is_some();
     let room = known.has_room(shard, next) && (refreshed || known.has_room_to_keep(shard, next));
     // A shard stops between chapters for a pause, for its move, or for open checks.
-    let waits = known.own().paused
-        || known.own().moves.contains(&(shard, next))
-        || (plan.layer(shard) == 0 && known.ledger().holds_back(plan.chapter_of(next)));
-    fed && room && !(begins && waits)
+    let waits = begins
+        && (known.own().paused
+            || known.own().moves.contains(&(shard, next))
+            || (plan.layer(shard) == 0 && known.ledger().holds_back(plan.chapter_of(next))));
+    fed && room && !waits
 }
 
 /// Whether a job has finished a chapter and can refresh its next step.

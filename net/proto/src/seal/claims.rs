@@ -72,9 +72,12 @@ impl Claims {
 
     /// The first chapter from that of `scope` on whose ends are on record.
     pub(crate) fn next_with_ends(&self, scope: Scope, plan: &RunPlan) -> Option<u64> {
-        let later = self.0.range((scope.chapter, None, ShardId(0))..);
-        let mut chapters = later.map(|((chapter, ..), _)| *chapter);
-        chapters.find(|&chapter| self.has_all(Scope { chapter, branch: None, ..scope }, plan))
+        self.0
+            .range((scope.chapter, None, ShardId(0))..)
+            .filter_map(|(&(chapter, branch, shard), _)| {
+                (branch.is_none() && shard == ShardId(0)).then_some(chapter)
+            })
+            .find(|&chapter| self.has_all(Scope { chapter, branch: None, ..scope }, plan))
     }
 
     /// Forgets a result that did not decode, so that nothing rests on it.
