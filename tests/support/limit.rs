@@ -19,18 +19,18 @@ const MAX_CROWDING: f64 = 8.0;
 /// The time that is left for a wait.
 pub(crate) struct Limit {
     left: Duration,
-    looked: Instant,
+    last_tick: Instant,
 }
 
 impl Limit {
     pub(crate) fn new(length: Duration) -> Self {
-        Self { left: length, looked: Instant::now() }
+        Self { left: length, last_tick: Instant::now() }
     }
 
     pub(crate) fn is_reached(&mut self) -> bool {
-        let passed = self.looked.elapsed();
+        let passed = self.last_tick.elapsed();
         if passed >= TICK {
-            self.looked += passed;
+            self.last_tick += passed;
             self.left = self.left.saturating_sub(passed.div_f64(crowding()));
         }
         self.left.is_zero()
@@ -60,7 +60,7 @@ pub(crate) async fn within<T>(length: Duration, work: impl Future<Output = T>) -
     None
 }
 
-/// How many threads want each core, in the last minute's mean. It is 1 where the system does not say.
+/// The one-minute load average per core. It is 1 where the system does not say.
 fn crowding() -> f64 {
     let text = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
     let load = text.split(' ').next().and_then(|load| load.parse().ok()).unwrap_or(0.0);

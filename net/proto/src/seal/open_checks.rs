@@ -50,8 +50,8 @@ impl Ledger {
         BTreeSet::from_iter(samples.map(|duty| duty.scope.chapter)).len() > MAX_BACKLOG
     }
 
-    /// Whether `chapter` must not begin yet. One that any shard has finished may: a checker that lacks earlier results
-    /// needs all shards at a later step.
+    /// Whether `chapter` must not begin yet. Shards may always catch up with the furthest one, because a checker that
+    /// has missed earlier results can only compare all shards at a later step.
     pub(crate) fn holds_back(&self, chapter: u64) -> bool {
         self.plan
             .model_shards()

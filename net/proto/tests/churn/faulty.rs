@@ -18,7 +18,7 @@ fn with_faulty(seed: u64, workers: u64, per_mille: u64) -> Scenario {
 }
 
 /// In a single run, the faulty machine may get no work that it could spoil.
-fn assert_some_name_it(runs: &Runs) {
+fn assert_named_in_some_run(runs: &Runs) {
     assert!(!runs.is_sample() || runs.sum(|report| u64::from(report.faulty.contains(&0))) > 0);
 }
 
@@ -32,7 +32,7 @@ fn a_machine_that_is_always_wrong_is_named() {
         scenario
     });
     runs.check("only it is named", |_, report| report.faulty.iter().all(|machine| *machine == 0));
-    assert_some_name_it(&runs);
+    assert_named_in_some_run(&runs);
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn a_machine_that_fails_midway_is_found() {
         scenario.config.exit_when_done = seed % 3 == 0;
         scenario
     });
-    assert_some_name_it(&runs);
+    assert_named_in_some_run(&runs);
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn one_wrong_result_in_ten_is_found_where_all_is_checked() {
     let runs = each("one_wrong_result_in_ten_is_found_where_all_is_checked", 100, |seed| {
         audited(with_faulty(seed, draws(seed).between(2, 5), 100), AUDIT_ALL)
     });
-    assert_some_name_it(&runs);
+    assert_named_in_some_run(&runs);
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn a_third_machine_decides_against_a_faulty_checker() {
         scenario.machines[0].checks_wrongly = true;
         scenario
     });
-    assert_some_name_it(&runs);
+    assert_named_in_some_run(&runs);
 }
 
 #[test]
@@ -79,5 +79,5 @@ fn a_faulty_machine_is_found_among_kills_cuts_and_pauses() {
         }
         all_return(scenario, rng)
     });
-    assert_some_name_it(&runs);
+    assert_named_in_some_run(&runs);
 }
